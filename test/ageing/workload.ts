@@ -2,6 +2,7 @@
 import { deferred } from "@quorate/base";
 import type { Cluster, Lease } from "@quorate/client";
 import { expect } from "vitest";
+import { resigning } from "../harness/simulated/leases.ts";
 
 export const dayMs = 86_400_000;
 
@@ -60,7 +61,12 @@ export const uses: Record<string, (a: Cluster, b: Cluster, name: string) => Prom
   async lead(a, b, name) {
     let attempts = 0;
     await Promise.all(
-      [a, b].map((each) => each.election(name).lead(() => attempts++ > 0 || fail(), ignored)),
+      [a, b].map((each) =>
+        each.election(name).lead(
+          resigning(() => attempts++ > 0 || fail()),
+          ignored,
+        ),
+      ),
     );
   },
   async leadGivesUp(a, _b, name) {

@@ -1,6 +1,7 @@
 /** Campaigns and acquires survive transient rejections and expired sessions. */
 import { decodeProposal, encodeProposal, type RequestBody } from "@quorate/protocol";
 import { afterEach, describe, expect, it } from "vitest";
+import { resigning } from "../harness/simulated/leases.ts";
 import { expectWarnings } from "../harness/warnings.ts";
 import { advance, errorFrom, FakeCluster } from "./fakeCluster.ts";
 
@@ -42,10 +43,12 @@ describe("a candidate", () => {
       return "hang up";
     };
     const terms: number[] = [];
-    const led = b.election("x").lead((lease) => {
-      terms.push(lease.term);
-      return "done";
-    });
+    const led = b.election("x").lead(
+      resigning((lease) => {
+        terms.push(lease.term);
+        return "done";
+      }),
+    );
     await advance(nodes.clock, 100, Promise.resolve());
     await held.release();
     expect(await advance(nodes.clock, 15_000, led)).toBe("done");
@@ -67,7 +70,7 @@ describe("a candidate", () => {
         result: { kind: "refused", reason: "10,000 wait for the lease, its limit." },
       };
     };
-    const led = cluster.election("x").lead(() => "done");
+    const led = cluster.election("x").lead(resigning(() => "done"));
     await advance(nodes.clock, 10_000, Promise.resolve());
     expect(refusals).toBeGreaterThan(5);
     expect(refusals).toBeLessThan(50);

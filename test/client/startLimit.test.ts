@@ -6,6 +6,7 @@ import { peekCommandKind } from "@quorate/protocol";
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { RequestHandler } from "../../packages/kv/src/server/handlers/dispatch.ts";
+import { resigning } from "../harness/simulated/leases.ts";
 
 /** Refuses a call of the first client while the lease is held. The client retries it until the call times out. */
 function refuseWhileSickHolds(world: VirtualWorld, lease: string, call: string): void {
@@ -27,7 +28,7 @@ function refuseWhileSickHolds(world: VirtualWorld, lease: string, call: string):
 
 type Start = (cluster: Cluster, work: () => undefined, onError: (error: unknown) => void) => unknown;
 
-const lead: Start = (cluster, work, onError) => cluster.election("job").lead(work, { onError });
+const lead: Start = (cluster, work, onError) => cluster.election("job").lead(resigning(work), { onError });
 const once: Start = (cluster, work, onError) =>
   cluster.once("job", work, { retentionMs: Infinity }).catch(onError);
 const schedule: Start = (cluster, work, onError) => cluster.schedule("job", "* * * * * *", work, { onError });

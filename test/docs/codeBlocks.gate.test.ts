@@ -56,9 +56,8 @@ describe("the code in the documentation", () => {
   it.each(examples.map(({ path, text }) => [path, text] as const))(
     "runs the example %s",
     async (path, text) => {
-      expect(await runner.run({ place: path, language: "js", run: true, endsBy: "itself", text })).not.toBe(
-        "",
-      );
+      const endsBy = text.includes("SIGTERM") ? "SIGTERM" : "itself";
+      expect(await runner.run({ place: path, language: "js", run: true, endsBy, text })).not.toBe("");
     },
   );
 

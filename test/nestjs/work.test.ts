@@ -13,6 +13,7 @@ import {
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import type { Lease, Queue, QueueMessage, ScheduleRun } from "quorate";
 import { describe, expect, it } from "vitest";
+import { staying } from "../harness/simulated/leases.ts";
 import { expectWarnings } from "../harness/warnings.ts";
 import { start } from "./application.ts";
 
@@ -121,10 +122,10 @@ it(
 
 describe("@LeaderOnly()", () => {
   it(
-    "stays the leader after the method returns, until a shutdown or a lost lease aborts its signal",
+    "leads until a shutdown or a lost lease aborts its signal",
     inWorld(async (world, replica, lines) => {
       const terms: AbortSignal[] = [];
-      const providers = [leader((_, signal) => terms.push(signal))];
+      const providers = [leader(staying(({ signal }) => terms.push(signal)))];
       const a = await replica("a", providers);
       await world.until(() => terms.length === 1);
       await replica("b", providers);
@@ -138,6 +139,18 @@ describe("@LeaderOnly()", () => {
       world.pause("b", 20_000);
       await world.until(() => terms.length === 3);
       expect(terms.map(({ aborted }) => aborted)).toEqual([true, true, false]);
+    }),
+  );
+
+  it(
+    "resigns for good, and logs the remedy, if the method returns before its signal aborts",
+    inWorld(async (world, replica, lines) => {
+      let calls = 0;
+      await replica("a", [leader(() => ++calls)]);
+      await world.sleep(5_000);
+      expect(calls).toBe(1);
+      expect(lines[0]).toMatch(/^The election "sweeper" failed: .* Keep working until lease.signal aborts/);
+      expect(await world.connect("b").election("sweeper").candidates()).toEqual([]);
     }),
   );
 

@@ -5,6 +5,7 @@ import { describe, expect, it, vi } from "vitest";
 import { Connection } from "../../packages/client/src/rpc/connection.ts";
 import { ChainedLog } from "../../packages/storage/src/log/logStore.ts";
 import { noticeWith } from "../harness/notices.ts";
+import { resigning } from "../harness/simulated/leases.ts";
 
 const raftOf = (world: VirtualWorld, name: string) => (world.node(name) as AssembledNode).raft;
 const followerOf = (world: VirtualWorld): string =>
@@ -62,12 +63,7 @@ describe("a follower that cannot advance", () => {
   it("starts the job that its replica is elected for", () =>
     virtualCluster({}, async (world) => {
       const election = world.node(await stuckFollower(world)).election("job");
-      expect(
-        await durationOf(
-          world,
-          election.lead(() => {}),
-        ),
-      ).toBeLessThan(5_000);
+      expect(await durationOf(world, election.lead(resigning(() => {})))).toBeLessThan(5_000);
     }));
 });
 

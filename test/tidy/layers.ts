@@ -148,14 +148,7 @@ const layers: readonly Layer[] = [
       "packages/client/src/supervision/",
       "packages/client/src/tracing.ts",
     ],
-    others: [
-      "@quorate/base",
-      "@quorate/base/options",
-      "@quorate/protocol",
-      "croner",
-      "node:async_hooks",
-      "node:util",
-    ],
+    others: ["@quorate/base", "@quorate/base/options", "@quorate/protocol", "croner", "node:util"],
   },
   {
     folder: "packages/kv/src/machine/",

@@ -32,12 +32,15 @@ function openWorker(context: WorkerContext): Worker {
     if (until > from) context.observe("lease-valid", { key: shard.key, token: shard.term, from, until });
   }
 
-  function own(shard: Shard): void {
+  function own(shard: Shard): Promise<void> {
     owned.add(shard);
     recordDeadline(shard);
-    shard.signal.addEventListener("abort", () => {
-      owned.delete(shard);
-      context.observe("lease-ended", { key: shard.key, token: shard.term });
+    return new Promise((resolve) => {
+      shard.signal.addEventListener("abort", () => {
+        owned.delete(shard);
+        context.observe("lease-ended", { key: shard.key, token: shard.term });
+        resolve();
+      });
     });
   }
 

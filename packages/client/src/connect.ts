@@ -1,6 +1,7 @@
 import { guardLogger, invalidArgument, type Network, systemClock, systemRandom } from "@quorate/base";
 import { type WebSocketNetwork, websocketNetwork } from "@quorate/transport/websocket";
 import type { Cluster, ConnectEnvironmentOptions, ConnectOptions } from "./api/cluster.ts";
+import type { Fence } from "./api/types.ts";
 import { type ClientCluster, createCluster, publicClient } from "./client.ts";
 import { withClientVariables } from "./environment.ts";
 import { processHolder } from "./lease/options.ts";
@@ -31,8 +32,8 @@ export function connect(given: ConnectOptions | ConnectEnvironmentOptions): Clus
   return publicClient(openClient(given));
 }
 
-/** Like `connect`, for the packages of Quorate, which need the whole client. */
-export function openClient(given: ConnectOptions | ConnectEnvironmentOptions): ClientCluster {
+/** Like `connect`, for the packages of Quorate, which need the whole client. See `ClusterOptions.fence`. */
+export function openClient(given: ConnectOptions | ConnectEnvironmentOptions, fence?: Fence): ClientCluster {
   const options: ConnectOptions & PortOptions = withEnvironment(given);
   const { secret, secretFile, token, tokenFile, tls } = checkOptions("connect", options);
   const logger = guardLogger(options.logger);
@@ -53,7 +54,7 @@ export function openClient(given: ConnectOptions | ConnectEnvironmentOptions): C
       warnsOfForgottenLeases: true,
       warnings: () => network.credentials?.warnings(clock.wallMs()) ?? [],
     },
-    resolved,
+    { ...resolved, fence },
   );
 }
 

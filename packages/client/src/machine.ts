@@ -29,6 +29,7 @@ import type {
 import { abortOnReturn, longPollMs, type Poll, repeatPoll } from "./iterators.ts";
 import { losslessJson, requireShallowJson } from "./json.ts";
 import { executeFenced, type WritePorts } from "./lease/fencedCalls.ts";
+import type { Write } from "./lease/options.ts";
 import { checkOptions } from "./options.ts";
 import { awaitingChanges, reading, runCall, unexpectedResponse } from "./rpc/retry.ts";
 import { errorOfResult } from "./session/writer.ts";
@@ -124,6 +125,7 @@ interface MachinePorts extends WritePorts {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
+  readonly write: Write;
 }
 
 type Query = Omit<MachineQuery, "kind" | "consistency">;
@@ -144,16 +146,16 @@ export function machineClient<State, Command, Result, Queries>(
   }
 
   return {
-    async propose(command, given = {}) {
-      const options = checkOptions("machine.propose", given);
-      const data = encodeMachineValue(command, "command");
-      const { result, earlierUnanswered } = await executeFenced(
-        ports,
-        { kind: "machineCommand", name, ...versions, maxResultBytes, data },
-        options,
-      );
-      return decodeMachineValue(dataOf(name, result, "unknown", earlierUnanswered)) as Result;
-    },
+    propose: (command, given) =>
+      ports.write("machine.propose", given, async (options) => {
+        const data = encodeMachineValue(command, "command");
+        const { result, earlierUnanswered } = await executeFenced(
+          ports,
+          { kind: "machineCommand", name, ...versions, maxResultBytes, data },
+          options,
+        );
+        return decodeMachineValue(dataOf(name, result, "unknown", earlierUnanswered)) as Result;
+      }),
     query: (async (query: string, argument?: unknown, given: QueryOptions = {}) => {
       const options = checkOptions("machine.query", given);
       return decodeMachineValue((await runQuery(ports, queryOf(query, argument), options)).data);

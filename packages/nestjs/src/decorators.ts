@@ -56,10 +56,11 @@ export function Processor(
 
 /**
  * Calls the method with a `Lease` and its `signal` each time this replica wins the election `name`. The method must
- * stop when the signal aborts, which happens on a lost lease, a handover request and shutdown.
+ * run until the signal aborts, which happens on a lost lease, a handover request and shutdown.
  *
- * If the method returns, the replica stays the leader. If it throws or releases the lease, the replica campaigns again,
- * as with `election.lead()`. The application fails to start if the name is taken or an option is invalid.
+ * If the method returns earlier, the replica resigns, reports an error and no longer campaigns. If it throws or
+ * releases the lease, the replica campaigns again, as with `election.lead()`. The application fails to start if the
+ * name is taken or an option is invalid.
  */
 export function LeaderOnly(name: string, options: LeaderOnlyOptions = {}): MethodDecorator {
   return (target, method) => declare(target, { kind: "LeaderOnly", name, method, options });

@@ -1,5 +1,4 @@
 /** Runs a `@LeaderOnly()` method for as long as the application runs. */
-import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Cluster, Lease } from "quorate";
 import type { DeclaredWork } from "./discovery.ts";
@@ -24,9 +23,8 @@ export async function prepareLeader(
   const election = cluster.election(name, electionOptions);
   async function work(lease: Lease): Promise<void> {
     await call(lease, lease.signal);
-    if (!lease.signal.aborted) await once(lease.signal, "abort");
     // A return would end `lead` if the method has released the lease.
-    throw lease.signal.reason;
+    lease.signal.throwIfAborted();
   }
   // An aborted call checks its arguments and sends nothing.
   const signal = AbortSignal.abort();

@@ -130,7 +130,14 @@ export interface LeaseRef {
 }
 
 export const leaseNameField = byteString(1, maxLeaseNameBytes);
-export const leaseRef = struct<LeaseRef>({ name: leaseNameField, term: positive });
+export const leaseRef = struct<LeaseRef>(
+  { name: leaseNameField, term: positive },
+  (source) => ({ name: leaseNameField.read(source, "name"), term: positive.read(source, "term") }),
+  (sink, { name, term }) => {
+    leaseNameField.write(sink, name);
+    positive.write(sink, term);
+  },
+);
 /** A display name in UTF-8. */
 export const holderField = byteString(0, maxHolderBytes);
 

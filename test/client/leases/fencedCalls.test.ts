@@ -2,6 +2,7 @@
 import type { Cluster, Lease } from "@quorate/client";
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
+import { resigning } from "../../harness/simulated/leases.ts";
 import { within } from "../../harness/simulated/stage.ts";
 import { expectWarnings } from "../../harness/warnings.ts";
 
@@ -96,11 +97,13 @@ it.each([
     if (durationMs === 20_000) expectWarnings(/The election "x" cannot work: Timed out/);
     let terms = 0;
     const result = resultOf(
-      cluster.election("x", { ttlMs: leaseTtlMs }).lead(async (fence) => {
-        terms += 1;
-        if (terms === 1) world.partition(["client"]);
-        await cluster.kv.put("k", 1, { fence });
-      }),
+      cluster.election("x", { ttlMs: leaseTtlMs }).lead(
+        resigning(async (fence) => {
+          terms += 1;
+          if (terms === 1) world.partition(["client"]);
+          await cluster.kv.put("k", 1, { fence });
+        }),
+      ),
     );
     await world.sleep(durationMs);
     world.heal();

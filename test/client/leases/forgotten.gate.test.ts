@@ -6,6 +6,7 @@ import { join } from "@quorate/node";
 import { virtualCluster } from "@quorate/sim";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { collectGarbage } from "../../harness/liveHeap.ts";
+import { resigning, staying } from "../../harness/simulated/leases.ts";
 
 /** Returns a function that collects garbage, and then returns the warnings so far. */
 function watchWarnings(): () => Promise<string[]> {
@@ -78,9 +79,9 @@ it("leases that are in use, have ended or will end by themselves are not reporte
   const running = [
     cluster.lock("run").run(() => work()),
     cluster.once("once", () => work(), { retentionMs: Infinity }),
-    cluster.election("lead").lead(() => work()),
+    cluster.election("lead").lead(resigning(() => work())),
   ];
-  void cluster.shards("shards", { keys: ["a"] }).run(() => work());
+  void cluster.shards("shards", { keys: ["a"] }).run(staying(() => work()));
   await expect.poll(() => work.mock.calls).toHaveLength(4);
   expect(await warnings()).toEqual([]);
   finish.resolve();

@@ -1,6 +1,7 @@
 import type { AssembledNode } from "@quorate/node/internal";
 import { virtualCluster } from "@quorate/sim";
 import { expect, it } from "vitest";
+import { resigning } from "../../harness/simulated/leases.ts";
 
 it("keeps schedules, groups, elections and locks working in a full store", () =>
   virtualCluster({ nodes: 1 }, async (world) => {
@@ -14,7 +15,7 @@ it("keeps schedules, groups, elections and locks working in a full store", () =>
     let runs = 0;
     const schedule = cluster.schedule("job", "* * * * * *", () => ++runs);
     await cluster.group("api").join({ id: "a" });
-    expect(await cluster.election("leader").lead(() => "led")).toBe("led");
+    expect(await cluster.election("leader").lead(resigning(() => "led"))).toBe("led");
     expect(await cluster.lock("lock").run(() => "locked")).toBe("locked");
     await world.sleep(5_000);
     expect(runs).toBeGreaterThan(2);

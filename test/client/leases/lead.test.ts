@@ -1,6 +1,6 @@
 import type { Lease } from "@quorate/client";
 import { describe, expect, it } from "vitest";
-import { fast, ttlMs, untilLost, withLeases } from "../../harness/simulated/leases.ts";
+import { fast, resigning, ttlMs, untilLost, withLeases } from "../../harness/simulated/leases.ts";
 import { metWithin } from "../../harness/simulated/stage.ts";
 import { expectWarnings } from "../../harness/warnings.ts";
 
@@ -34,7 +34,9 @@ describe("election.lead()", () => {
         if (runs === 1) throw new Error("the file is gone");
         return "too late";
       };
-      const leading = a.election("x", fast).lead(work, { onError: (error) => reported.push(error) });
+      const leading = a
+        .election("x", fast)
+        .lead(resigning(work), { onError: (error) => reported.push(error) });
       for (const run of [1, 2, 3]) {
         await metWithin(world, 4 * ttlMs, () => runs === run);
         world.partition(["a"]);

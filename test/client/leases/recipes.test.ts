@@ -1,6 +1,6 @@
 import { type Lease, LeaseLostError } from "@quorate/client";
 import { describe, expect, it, vi } from "vitest";
-import { fast, ttlMs, untilLost, withLeases } from "../../harness/simulated/leases.ts";
+import { fast, resigning, ttlMs, untilLost, withLeases } from "../../harness/simulated/leases.ts";
 import { metWithin, within } from "../../harness/simulated/stage.ts";
 import { expectWarnings } from "../../harness/warnings.ts";
 
@@ -38,10 +38,12 @@ describe("an election", () => {
   it("runs the work again after a loss, and returns its result", () =>
     withLeases({ seed: 22 }, async ({ world, a, b }) => {
       const runs: string[] = [];
-      const done = a.election("x", fast).lead(async (lease) => {
-        runs.push(`a ${lease.term > 0}`);
-        return runs.length === 1 ? untilLost(lease) : "finished";
-      });
+      const done = a.election("x", fast).lead(
+        resigning(async (lease) => {
+          runs.push(`a ${lease.term > 0}`);
+          return runs.length === 1 ? untilLost(lease) : "finished";
+        }),
+      );
       await metWithin(world, 500, () => runs.length === 1);
       const other = b.lease.acquire("x");
       world.partition(["a"]);

@@ -9,7 +9,7 @@ import type { Cluster, Lease, LeaseOptions } from "@quorate/client";
 import type { VirtualWorld } from "@quorate/sim";
 import { describe, expect } from "vitest";
 import { itWithSeeds } from "../../harness/seeds.ts";
-import { killLeader, type Leases, withLeases } from "../../harness/simulated/leases.ts";
+import { killLeader, type Leases, resigning, withLeases } from "../../harness/simulated/leases.ts";
 import { metWithin } from "../../harness/simulated/stage.ts";
 
 const names = ["a", "b", "c"];
@@ -107,7 +107,7 @@ class LeaseStress {
       await this.#pause(client, this.#below(800), lease.signal);
       if (this.#below(3) === 0) lease.check();
     };
-    this.#track("lead", election.lead(work, { signal: this.stop.signal }));
+    this.#track("lead", election.lead(resigning(work), { signal: this.stop.signal }));
   }
 
   #use(client: LeaseClient, name: string): void {

@@ -2,6 +2,7 @@ import type { Cluster } from "@quorate/client";
 import type { AssembledNode } from "@quorate/node/internal";
 import { virtualCluster } from "@quorate/sim";
 import { expect, it } from "vitest";
+import { resigning } from "../../harness/simulated/leases.ts";
 
 const recipes: Record<string, (cluster: Cluster, name: string) => Promise<unknown>> = {
   lock: (cluster, name) => cluster.lock(name).run((lease) => lease.checkpoint(1)),
@@ -27,7 +28,7 @@ const recipes: Record<string, (cluster: Cluster, name: string) => Promise<unknow
     await election.campaign();
     await Promise.all([election.leader(), election.candidates(), election.proclaim("data")]);
     await election.resign();
-    await election.lead(() => 1);
+    await election.lead(resigning(() => 1));
   },
   async cache(cluster, name) {
     await using cache = await cluster.kv.cache(name);

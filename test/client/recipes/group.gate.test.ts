@@ -2,6 +2,7 @@ import { type Lease, prometheusText, type Registration } from "@quorate/client";
 import { listGroups } from "@quorate/client/internal";
 import { virtualCluster } from "@quorate/sim";
 import { describe, expect, it, vi } from "vitest";
+import { resigning } from "../../harness/simulated/leases.ts";
 import { itUnderFaults, type RecipeClient } from "../../harness/simulated/recipes.ts";
 
 itUnderFaults(
@@ -150,9 +151,11 @@ describe("a lease with a health check", () => {
       const healthCheck = { check, intervalMs: 200 };
       const a = world.connect("a");
       const leases: Lease[] = [];
-      const leading = a.election("x", { healthCheck }).lead(async (lease) => {
-        if (leases.push(lease) === 1) await world.until(() => lease.signal.aborted);
-      });
+      const leading = a.election("x", { healthCheck }).lead(
+        resigning(async (lease) => {
+          if (leases.push(lease) === 1) await world.until(() => lease.signal.aborted);
+        }),
+      );
       await world.until(() => leases.length === 1);
       check.mockImplementationOnce(failing).mockImplementationOnce(failing);
       await world.sleep(2_000);

@@ -1,10 +1,11 @@
 /** The names and terms that recipes give to the application, which stores them outside the cluster. */
-import type { Lease, Namespace } from "@quorate/client";
+import type { Lease, Namespace, Shard } from "@quorate/client";
 import { join } from "@quorate/node";
 import { restoreSnapshot, saveDirectory } from "@quorate/node/restore";
 import type { NodeId } from "@quorate/raft";
 import { inspectSnapshotFile } from "@quorate/storage";
 import { expect, it } from "vitest";
+import { staying } from "../../harness/simulated/leases.ts";
 import { temporaryDirectory } from "../../harness/temporaryDirectory.ts";
 
 type Id = Pick<Lease, "name" | "term">;
@@ -14,7 +15,7 @@ const idOf = ({ name, term }: Id): Id => ({ name, term });
 /** Uses each recipe once. All get the same names, except those that share their leases by design. */
 async function idsIn(scope: Namespace, name: string): Promise<Id[]> {
   const shards = scope.shards(name, { keys: ["k"] });
-  const shard = await new Promise<Id>((resolve) => void shards.run(resolve));
+  const shard = await new Promise<Id>((resolve) => void shards.run(staying<Shard>(resolve)));
   await shards.close();
   await using member = await scope.group(name).join({ id: "k" });
   await using participant = await scope.doubleBarrier(name, { parties: 1 }).enter();

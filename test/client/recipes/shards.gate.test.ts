@@ -2,6 +2,7 @@ import { once } from "node:events";
 import type { Cluster, Shard, ShardRunOptions, ShardsOptions } from "@quorate/client";
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
+import { staying } from "../../harness/simulated/leases.ts";
 import { isCausedByFault, itUnderFaults } from "../../harness/simulated/recipes.ts";
 
 const keysOf = (count: number) => Array.from({ length: count }, (_, at) => `k${at}`);
@@ -52,10 +53,10 @@ class Owners {
     const cluster = this.#world.connect(holder);
     const shards = cluster.shards("set", { ...options, holder });
     const done = shards.run(
-      (shard) => {
+      staying((shard) => {
         this.add(holder, shard);
         return work?.(shard);
-      },
+      }),
       { onError: (error) => this.problems.push(String(error)), ...run },
     );
     return { cluster, shards, done };

@@ -3,6 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { errorCode, whenAborted } from "@quorate/base";
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import { expect, it } from "vitest";
+import { resigning } from "../../harness/simulated/leases.ts";
 import { metWithin, within } from "../../harness/simulated/stage.ts";
 
 const test = (title: string, script: (world: VirtualWorld) => Promise<void>) =>
@@ -137,7 +138,10 @@ for (const [when, work, fromMs, toMs] of [
   test(`replaces a leader that lost its lease in an outage ${when}`, async (world) => {
     let terms = 0;
     const election = world.connect("a").election("job");
-    void election.lead(({ signal }) => ++terms === 1 && work(signal), { onError });
+    void election.lead(
+      resigning(({ signal }) => ++terms === 1 && work(signal)),
+      { onError },
+    );
     await world.until(() => terms === 1);
     world.crash("n1");
     await world.sleep(25_000);
@@ -167,7 +171,7 @@ test("abandons a leader's work that ignores the signal of lead()", async (world)
   await world
     .connect("b")
     .election("job")
-    .lead(() => {});
+    .lead(resigning(() => {}));
 });
 
 test("gives a shard that has reached maxAttempts to a worker that joins later", async (world) => {

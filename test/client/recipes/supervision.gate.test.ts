@@ -3,6 +3,7 @@ import type { Cluster, LeadOptions, Lease, Shard, ShardRunOptions } from "@quora
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { noticeWith, toMessage } from "../../harness/notices.ts";
+import { resigning, staying } from "../../harness/simulated/leases.ts";
 
 const fast = { ttlMs: 3_000 };
 const never = () => new Promise<never>(() => {});
@@ -22,7 +23,10 @@ function lead(world: VirtualWorld, name: string, work: (lease: Lease) => unknown
   const cluster = world.connect(name);
   const election = cluster.election("job", fast);
   const errors: unknown[] = [];
-  const done = election.lead(work, { onError: (error) => errors.push(errorCode(error)), ...options });
+  const done = election.lead(resigning(work), {
+    onError: (error) => errors.push(errorCode(error)),
+    ...options,
+  });
   return { cluster, election, errors, done: done.catch(errorCode) };
 }
 
@@ -70,6 +74,9 @@ describe("a leader's work", () => {
       }
       isDown = false;
       expect(await Promise.race([replicas[0]!.done, world.sleep(31_000)])).toBe("done");
+      expect(await stored(replicas[0]!.cluster, "attempts")).not.toContainEqual(
+        expect.objectContaining({ reason: expect.stringContaining("no database") }),
+      );
     }),
   );
 
@@ -198,8 +205,11 @@ it(
     const cache = await cluster.kv.cache("key", { onError: onError("cache") });
     await node.users.remove("app");
     const lead = () => seen.add("leader");
-    void cluster.election("job").lead(lead, { onError: onError("election") });
-    void cluster.shards("set", { keys: ["k"] }).run(() => seen.add("shard"), { onError: onError("shards") });
+    void cluster.election("job").lead(staying(lead), { onError: onError("election") });
+    void cluster.shards("set", { keys: ["k"] }).run(
+      staying(() => seen.add("shard")),
+      { onError: onError("shards") },
+    );
     cluster.schedule("job", "* * * * * *", () => void seen.add("run"), { onError: onError("schedule") });
     await world.sleep(20_000);
     expect([...seen].sort()).toEqual(
@@ -276,7 +286,7 @@ describe("shards", () => {
   function start(world: VirtualWorld, name: string, work: (shard: Shard) => unknown, run?: ShardRunOptions) {
     const cluster = world.connect(name);
     const shards = cluster.shards("set", { keys });
-    const done = shards.run(work, run).catch(errorCode);
+    const done = shards.run(staying(work), run).catch(errorCode);
     const owners = async () => (await shards.status())?.shards.map(({ holder }) => holder ?? "-").sort();
     return { cluster, shards, done, owners: async () => (await owners())?.join("") };
   }

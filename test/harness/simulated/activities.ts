@@ -2,6 +2,7 @@
 import { errorCode, whenAborted } from "@quorate/base";
 import { type Cluster, defineMachine } from "@quorate/client";
 import type { VirtualWorld } from "@quorate/sim";
+import { resigning } from "./leases.ts";
 
 export const clockMachine = defineMachine({
   name: "clock",
@@ -75,7 +76,12 @@ export class Activities {
     this.#poll("local get", async () => (await kv.get<number>("time", { consistency: "local" }))?.value);
     this.#call("put", () => kv.put(name, 0));
     this.#call("lock", () => cluster.lock(`lock/${name}`).run(() => {}));
-    this.#call("lead", () => cluster.election(`lead/${name}`).lead(() => {}, options));
+    this.#call("lead", () =>
+      cluster.election(`lead/${name}`).lead(
+        resigning(() => {}),
+        options,
+      ),
+    );
     this.#call("once", () =>
       cluster.once(`${name}/${this.#world.nowMs}`, () => {}, { retentionMs: Infinity }),
     );

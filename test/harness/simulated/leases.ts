@@ -59,3 +59,20 @@ export function killLeader(world: VirtualWorld, backMs: number = 500): void {
 export function untilLost(lease: Lease): Promise<void> {
   return whenAborted(lease.signal);
 }
+
+/** Returns the work of a leader that resigns after `work`. */
+export function resigning<Result>(work: (lease: Lease) => Result | Promise<Result>) {
+  return async (lease: Lease): Promise<Result> => {
+    const result = await work(lease);
+    await lease.release();
+    return result;
+  };
+}
+
+/** Returns the work of a leader or a shard that keeps its role after `work`. */
+export function staying<Held extends Pick<Lease, "signal">>(work: (held: Held) => unknown) {
+  return async (held: Held): Promise<void> => {
+    await work(held);
+    await whenAborted(held.signal);
+  };
+}

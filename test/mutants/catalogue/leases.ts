@@ -16,6 +16,26 @@ const costsTime = unsearched("it only delays the next grant by one TTL");
 
 export const leases: readonly Mutant[] = [
   {
+    id: "no-default-fence",
+    name: "a write inside work is sent without the lease of that work",
+    source: "Kleppmann, How to do distributed locking",
+    file: "packages/client/src/lease/defaultFence.ts",
+    find: "send(withFence(options, work.lease))",
+    replace: "send(options)",
+    killedBy: "test/client/leases/defaultFence.test.ts",
+    search: unsearched("the workloads pass an explicit fence"),
+  },
+  {
+    id: "fence-dropped-after-loss",
+    name: "what lost work has started may write once that work has ended",
+    source: "the first refusal ends Promise.all, but not its other calls",
+    file: "packages/client/src/supervision/enclosingWork.ts",
+    find: "this.#revocation === undefined && !this.#isLost",
+    replace: "this.#revocation === undefined",
+    killedBy: "test/client/leases/defaultFence.test.ts",
+    search: unsearched("the workloads pass an explicit fence"),
+  },
+  {
     id: "unclaimed-grant-counts",
     name: "a grant to a waiter counts before it was claimed",
     source: "etcd#19597, #11456",

@@ -49,7 +49,7 @@ test("the story omits the calls that Quorate makes itself", async () => {
   const { message } = await simulate(async (world) => {
     const cluster = world.connect("a");
     await app.addAtomically(cluster.kv);
-    await cluster.election("e").lead(() => {});
+    await cluster.election("e").lead((lease) => lease.release());
     fail();
   }).catch((error) => error);
   assert.match(message, placeOf("kv.update("));

@@ -233,9 +233,11 @@ export interface Namespace {
   /**
    * Returns a view that adds `prefix` to every key, lease name and recipe name. The names in returned entries, events
    * and `LeaseInfo` objects omit the prefix. The `name` of a handle, such as a `Lock` or a `Queue`, includes it. So
-   * does that of an acquired `Lease`, so that the lease can also fence resources outside the namespace. Throws
-   * `INVALID_ARGUMENT` unless the prefix ends with a separator, as `tenant1/` does. A separator is any character other
-   * than a letter or digit.
+   * does that of an acquired `Lease`, so that the lease can also fence resources outside the namespace. The view
+   * refuses such a full name where it would add the prefix again.
+   *
+   * Throws `INVALID_ARGUMENT` unless the prefix ends with a separator, as `tenant1/` does. A separator is any character
+   * other than a letter or digit.
    */
   namespace(prefix: string): Namespace;
   readonly kv: KeyValueStore;
@@ -263,7 +265,7 @@ export interface Namespace {
    *
    * // This job runs every second. For 03:00 UTC each day, use "0 3 * * *".
    * cluster.schedule("report", "* * * * * *", async (run) => {
-   *   await cluster.kv.put("reports/latest", run.id, { fence: run.lease });
+   *   await cluster.kv.put("reports/latest", run.id);
    *   console.log(`Wrote ${run.id}.`);
    * });
    * ```
@@ -289,9 +291,8 @@ export interface Namespace {
    * process.on("SIGTERM", () => cluster.close());
    *
    * await cluster.election("billing").lead(async (lease) => {
-   *   // Returning resigns, so keep working until the lease ends.
    *   while (!lease.signal.aborted) {
-   *     const invoice = await cluster.kv.increment("invoices", { fence: lease });
+   *     const invoice = await cluster.kv.increment("invoices");
    *     console.log(`Billed invoice ${invoice} in term ${lease.term}.`);
    *     await sleep(1_000, undefined, { signal: lease.signal });
    *   }
@@ -308,8 +309,8 @@ export interface Namespace {
    *
    * const cluster = await join({ id: "demo" });
    * await cluster.lock("billing").run(async (lease) => {
-   *   // With `fence`, the write fails if the lock has been lost.
-   *   await cluster.kv.put("invoices/7", "billed", { fence: lease });
+   *   // The write fails if the lock has been lost.
+   *   await cluster.kv.put("invoices/7", "billed");
    *   console.log(`Billed in term ${lease.term}.`);
    * });
    * await cluster.close();

@@ -90,11 +90,13 @@ export interface Election {
   /** True if this candidate is the leader, according to the same local deadline as `lease.check()`. */
   readonly isLeading: boolean;
   /**
-   * Campaigns, runs `work` as the leader, resigns, and returns the result. `lease.signal` aborts whenever the work must
-   * stop. After a failure, a loss of the lease or a handover, `lead` campaigns again. It abandons work that is still
+   * Campaigns, and runs `work` as the leader. The work must run until `lease.signal` aborts, and then stop what it has
+   * started. After a failure, a loss of the lease or a handover, `lead` campaigns again. It abandons work that is still
    * running 10 s after a loss or a timeout. The work should call `lease.check()` before each side effect.
    *
-   * After `cluster.close()`, `lead` resolves with undefined once the client has closed. It rejects with:
+   * After `resign()` or an abort of `signal`, `lead` resolves with the work's result. After `cluster.close()`, it
+   * resolves with undefined once the client has closed. It rejects with:
+   * - `INVALID_STATE` if the work returns before `lease.signal` has aborted
    * - the work's error after `maxAttempts` failures
    * - `ABORTED` if the signal aborts while the candidate is waiting
    * - `CLOSED` if the embedded node has failed, if `close()` follows an uncaught exception, or if the client had

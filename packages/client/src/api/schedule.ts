@@ -125,7 +125,7 @@ export interface ScheduleControl {
    * Deletes the schedule and its history, and stops its replicas in all processes. No run starts afterwards. As
    * soon as the runner learns of the removal, it aborts the signal of an active run and releases `run.lease`, so that
    * the run's fenced writes fail. The standbys of other clients then stop in turn. This client's replica stops at once,
-   * even if the call fails, unless the call has a `fence`. Returns false if the schedule did not exist.
+   * even if the call fails, unless the call is fenced. Returns false if the schedule did not exist.
    */
   remove(options?: FencedOptions): Promise<boolean>;
 }

@@ -76,10 +76,11 @@ export interface Shards extends AsyncDisposable {
   readonly name: string;
   /**
    * Joins as a worker and calls `work` for each shard that the worker receives. If `work` throws, it is called again
-   * after a backoff delay, with a new lease term. After two failures, the shard moves to another worker. If `work`
-   * returns early, the worker keeps the shard. The worker rejoins after losing its session.
+   * after a backoff delay, with a new lease term. After two failures, the shard moves to another worker. The worker
+   * rejoins after losing its session.
    *
-   * Resolves when the worker has stopped or the client has closed. Rejects with `CLOSED` as `lead` does.
+   * Resolves when the worker has stopped or the client has closed. If `work` returns before `shard.signal` has aborted,
+   * the worker hands over all its shards and rejects with `INVALID_STATE`. Rejects with `CLOSED` as `lead` does.
    */
   run(work: (shard: Shard) => unknown, options?: ShardRunOptions): Promise<void>;
   /**

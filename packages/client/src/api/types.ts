@@ -63,8 +63,11 @@ export interface FencedOptions extends RequestOptions {
   /**
    * Writes only if this lease is still held with this term. Otherwise rejects with `StaleTermError`. An explicit
    * `undefined` is rejected with `INVALID_ARGUMENT`.
+   *
+   * Default: the lease of the `run()`, `lead()`, `once()`, shard or scheduled run that has started the write through
+   * this client. Pass `false` for a write that must succeed after that lease is lost.
    */
-  readonly fence?: Fence;
+  readonly fence?: Fence | false;
 }
 
 export interface LimitOptions extends RequestOptions {

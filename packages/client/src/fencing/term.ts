@@ -79,16 +79,16 @@ export class StaleTermError extends QuorateError {
   /**
    * The highest lease term that the resource has seen. For the key-value store, this is the lease's current
    * term, or 0 if the lease is free. The value is undefined for a write that runs as a transaction, and for the
-   * answer to a message, because their responses do not include the highest term.
+   * answer to a message, because their responses do not include it. So it is if the client refuses a write itself.
    */
   readonly highest: number | undefined;
 
-  constructor(resource: string, term: number, highest: number | undefined, why?: string) {
+  constructor(resource: string, term: number, highest: number | undefined, why?: string, advice?: string) {
     super(
       "STALE_TERM",
       `Stale term ${term} for ${JSON.stringify(resource)}: ${why ?? `another holder has already used term ${highest}`}. ` +
         "Nothing was written. " +
-        (why === undefined ? externalAdvice : "Stop the work and acquire the lease again."),
+        (advice ?? (why === undefined ? externalAdvice : "Stop the work and acquire the lease again.")),
     );
     this.name = "StaleTermError";
     this.resource = resource;

@@ -26,6 +26,7 @@ import { copyKey, formatKey, keyBytes, prefixBytes } from "../encoding/keys.ts";
 import { deepFreeze } from "../json.ts";
 import { checkOptions } from "../options.ts";
 import { type RequestPorts, runCall } from "../rpc/retry.ts";
+import { asPartOf, enclosingWorks } from "../supervision/enclosingWork.ts";
 import type { Supervisor } from "../supervision/supervisor.ts";
 import type { SupervisedTask, TaskOptions } from "../supervision/task.ts";
 import { CacheListener } from "./cacheListener.ts";
@@ -120,7 +121,10 @@ export class Cache<T> implements KeyValueCache<T> {
 
   onChange(listener: (changes: readonly CacheChange<T>[]) => unknown): () => void {
     requireFunction(listener, "The listener");
-    const added = new CacheListener<T>((changes) => listener(changes.map(copyOfChange)));
+    const works = enclosingWorks();
+    const added = new CacheListener<T>((changes) =>
+      asPartOf(works, () => listener(changes.map(copyOfChange))),
+    );
     this.#listeners.add(added);
     return () => {
       this.#listeners.delete(added);

@@ -12,25 +12,30 @@ import {
   QuorateError,
   showValue,
 } from "@quorate/base";
-import { type Command, type LeaseRef, maxRequestTimeoutMs } from "@quorate/protocol";
+import { type ByteString, type Command, type LeaseRef, maxRequestTimeoutMs } from "@quorate/protocol";
 import type { Fence, FencedOptions } from "../api/types.ts";
 import { LeaseLostError } from "../errors.ts";
 import { StaleTermError } from "../fencing/term.ts";
 import type { BoundOptions, CallContext } from "../rpc/context.ts";
 import { type RequestPorts, runCall } from "../rpc/retry.ts";
 import type { Executed, Writer } from "../session/writer.ts";
+import { noteRefused } from "../supervision/enclosingWork.ts";
 import type { HeldLease } from "./lease.ts";
 import { leaseName } from "./options.ts";
+
+interface Tracked {
+  readonly lease: HeldLease;
+  readonly names: readonly ByteString[];
+  /** If each call added its own listener to `lease.signal`, concurrent calls could exceed Node's listener limit. */
+  readonly listeners: InFlightMap<number, (loss: LeaseLostError) => void>;
+}
 
 export class FencedCalls {
   readonly #clock: Clock;
   readonly #requestTimeoutMs: number;
-  readonly #held: InFlightMap<string, HeldLease> = new InFlightMap();
-  /**
-   * For each lease, the listeners to call when the lease ends. If each call added its own listener to `lease.signal`,
-   * concurrent calls could exceed Node's listener limit.
-   */
-  readonly #listeners: WeakMap<HeldLease, Set<(loss: LeaseLostError) => void>> = new WeakMap();
+  /** The leases by term. Grants of different names can share a term. */
+  readonly #held: InFlightMap<number, readonly Tracked[]> = new InFlightMap();
+  #serial = 0;
 
   constructor(clock: Clock, requestTimeoutMs: number) {
     this.#clock = clock;
@@ -40,19 +45,25 @@ export class FencedCalls {
   /** Tracks a lease until it is lost or released. */
   add(lease: HeldLease): void {
     if (lease.isOver) return;
-    const keys = lease.names.map((name) => keyOf({ name: leaseName(name), term: lease.term }));
-    for (const key of keys) this.#held.set(key, lease);
+    const { term } = lease;
+    const tracked: Tracked = { lease, names: lease.names.map(leaseName), listeners: new InFlightMap() };
+    this.#held.set(term, [...(this.#held.get(term) ?? []), tracked]);
     lease.onEnd(() => {
-      for (const key of keys) this.#held.delete(key);
-      for (const listener of this.#listeners.get(lease) ?? []) listener(lease.loss as LeaseLostError);
+      const others = this.#held.get(term)?.filter((each) => each !== tracked) ?? [];
+      if (others.length === 0) this.#held.delete(term);
+      else this.#held.set(term, others);
+      for (const listener of tracked.listeners.values()) listener(lease.loss as LeaseLostError);
     });
   }
 
-  /** Returns the leases that the command uses as fences, if this client holds them and they are still valid. */
-  leasesOf(command: Command): HeldLease[] {
-    return fencesOf(command)
-      .flatMap((fence) => this.#held.get(keyOf(fence)) ?? [])
-      .filter((lease) => lease.remainingMs() > 0);
+  /** Returns the leases that this client holds among `fences`, if they are still valid. */
+  find(fences: readonly LeaseRef[]): Tracked[] {
+    const found: Tracked[] = [];
+    for (const { name, term } of fences) {
+      const tracked = this.#held.get(term)?.find(({ names }) => names.includes(name));
+      if (tracked?.lease.seemsHeld) found.push(tracked);
+    }
+    return found;
   }
 
   /**
@@ -60,8 +71,8 @@ export class FencedCalls {
    * that has the call's outcome. The cancellation is normally delayed by one request timeout, so that the response can
    * still arrive. If the cluster is unreachable, the call is cancelled immediately.
    */
-  async whileHeld<T>(
-    leases: readonly HeldLease[],
+  whileHeld<T>(
+    leases: readonly Tracked[],
     call: CallContext,
     body: (call: CallContext) => Promise<T>,
   ): Promise<T> {
@@ -73,23 +84,20 @@ export class FencedCalls {
         call.end({ kind: "aborted", reason: loss });
       });
     };
-    for (const lease of leases) {
-      this.#listeners.set(lease, (this.#listeners.get(lease) ?? new Set()).add(onLoss));
-    }
-    try {
-      return await body(call);
-    } catch (error) {
+    const running = body(call);
+    const id = this.#serial++;
+    for (const { listeners } of leases) listeners.set(id, onLoss);
+    const finish = <Result>(result: Result): Result => {
+      cancelTimer?.();
+      for (const { listeners } of leases) listeners.delete(id);
+      return result;
+    };
+    return running.then(finish, (error: unknown) => {
+      finish(undefined);
       if (endedBy === undefined || !(error instanceof QuorateError)) throw error;
       throw new LeaseLostError(endedBy.lease, endedBy.term, endedBy.reason, { outcome: error.outcome });
-    } finally {
-      cancelTimer?.();
-      for (const lease of leases) this.#listeners.get(lease)?.delete(onLoss);
-    }
+    });
   }
-}
-
-function keyOf({ name, term }: LeaseRef): string {
-  return `${term}/${name}`;
 }
 
 function fencesOf(command: Command): readonly LeaseRef[] {
@@ -99,19 +107,27 @@ function fencesOf(command: Command): readonly LeaseRef[] {
   return "fence" in command && command.fence !== undefined ? [command.fence] : [];
 }
 
-/**
- * Runs a call that depends on `leases`. Without an explicit timeout, the call waits as long as all of the leases are
- * valid.
- */
+type FencedPorts = RequestPorts & { readonly fenced: FencedCalls };
+
+/** Runs a call that depends on `lease`. Without an explicit timeout, the call waits as long as the lease is valid. */
 export function runFenced<T>(
-  ports: RequestPorts & { readonly fenced: FencedCalls },
-  leases: readonly HeldLease[],
+  ports: FencedPorts,
+  lease: HeldLease,
   options: BoundOptions,
   body: (call: CallContext) => Promise<T>,
 ): Promise<T> {
-  const areHeld = leases.length > 0 && leases.every((lease) => !lease.isOver);
-  if (!areHeld || options.timeoutMs !== undefined) return runCall(ports, options, body);
-  return runCall(ports, { ...options, timeoutMs: maxRequestTimeoutMs }, (call) =>
+  return runWhileHeld(ports, ports.fenced.find([leaseRefOf(lease)]), options, body);
+}
+
+function runWhileHeld<T>(
+  ports: FencedPorts,
+  leases: readonly Tracked[],
+  options: BoundOptions,
+  body: (call: CallContext) => Promise<T>,
+): Promise<T> {
+  const { signal, timeoutMs, clusterId } = options;
+  if (leases.length === 0 || timeoutMs !== undefined) return runCall(ports, options, body);
+  return ports.calls.run({ timeoutMs: maxRequestTimeoutMs, signal, clusterId }, (call) =>
     ports.fenced.whileHeld(leases, call, body),
   );
 }
@@ -122,29 +138,44 @@ export interface WritePorts extends RequestPorts {
 }
 
 /**
- * Executes a command, and adds the `fence` of the options to it. Rejects with `StaleTermError` if that is stale. Terms
- * and revisions are valid only in the cluster that issued them, so a command with either is never sent to another one.
+ * Executes a command, and adds the `fence` of the options to it in place. Rejects with `StaleTermError` if that is
+ * stale. Terms and revisions are valid only in the cluster that issued them, so a command with either is never sent to
+ * another one.
  */
-export async function executeFenced(
+export function executeFenced(
   ports: WritePorts,
   given: Command,
   options: BoundOptions & FencedOptions,
   hasRevision: boolean = false,
 ): Promise<Executed> {
-  const { fence, clusterId = fence?.clusterId ?? ports.retrier.clusterId } = options;
-  const bound = fence !== undefined || hasRevision ? { ...options, clusterId } : options;
-  const command = fence === undefined ? given : { ...given, fence: leaseRefOf(fence) };
-  const leases = ports.fenced.leasesOf(command);
-  const executed = await runFenced(ports, leases, bound, (call) =>
-    ports.writer.execute(command, call, leases[0]?.params.session.id),
+  const fence = options.fence || undefined;
+  const { signal, timeoutMs, clusterId = fence?.clusterId ?? ports.retrier.clusterId } = options;
+  const bound = fence !== undefined || hasRevision ? { signal, timeoutMs, clusterId } : options;
+  // V8 gives each object of the form `{ ...given, fence }` its own shape, which slows down all code that reads it.
+  const command = fence === undefined ? given : Object.assign(given, { fence: leaseRefOf(fence) });
+  const leases = ports.fenced.find(fencesOf(command));
+  const executing = runWhileHeld(ports, leases, bound, (call) =>
+    ports.writer.execute(command, call, leases[0]?.lease.params.session.id),
   );
-  if (fence === undefined || executed.result.kind !== "staleFence") return executed;
+  return fence === undefined ? executing : executing.then((executed) => unlessStale(executed, fence));
+}
+
+function unlessStale(executed: Executed, fence: Fence): Executed {
+  if (executed.result.kind !== "staleFence") return executed;
   const { term } = executed.result;
   const why = term === 0 ? "the lease is not held" : `the lease is held in term ${term}`;
-  throw new StaleTermError(fence.name, fence.term, term, why);
+  throw staleFence(fence, term, why);
+}
+
+export function staleFence(fence: Fence, highest: number | undefined, why: string): StaleTermError {
+  noteRefused(fence);
+  return new StaleTermError(fence.name, fence.term, highest, why);
 }
 
 export function leaseRefOf({ name, term }: Fence): LeaseRef {
+  if (name === undefined && term !== undefined) {
+    throw invalidArgument("The fence has no name. Pass a lease, such as run.lease in a scheduled run.");
+  }
   if (Number.isSafeInteger(term) && term >= 1) return { name: leaseName(name), term };
   throw invalidArgument(
     `Invalid fence term ${showValue(term)}. Pass a lease that you have awaited, or its name and term.`,

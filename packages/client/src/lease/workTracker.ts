@@ -7,6 +7,7 @@ import { type Clock, Wakeup, withTimeout } from "@quorate/base";
 import type { Lease } from "../api/lease.ts";
 import type { OverdueWork } from "../api/metrics.ts";
 import { settleTimeoutMs } from "../shutdownTimeouts.ts";
+import { EnclosingWork, enclosingWorks } from "../supervision/enclosingWork.ts";
 import { type HeldLease, heldLeaseOf } from "./lease.ts";
 
 export class WorkTracker {
@@ -40,8 +41,16 @@ export class WorkTracker {
     return lease;
   }
 
-  isHeld(lease: Lease): boolean {
-    return !currentOf(lease).signal.aborted;
+  beforeRelease(lease: Lease, wait: () => Promise<void>): void {
+    heldLeaseOf(lease).beforeRelease = wait;
+  }
+
+  enclose(lease: Lease, isCall: boolean): EnclosingWork {
+    return new EnclosingWork(this, heldLeaseOf(lease), isCall);
+  }
+
+  enclosing(): readonly EnclosingWork[] {
+    return enclosingWorks().filter(({ client }) => client === this);
   }
 
   abandon(lease: Lease): void {
@@ -80,7 +89,6 @@ export class WorkTracker {
   }
 }
 
-/** For a downgraded lease, returns the shared lease that replaced it. */
 function currentOf(lease: Lease): HeldLease {
-  return heldLeaseOf(heldLeaseOf(lease).downgraded ?? lease);
+  return heldLeaseOf(lease).current;
 }

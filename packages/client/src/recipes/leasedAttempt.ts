@@ -1,6 +1,6 @@
 /** Runs one attempt of a leader's or a shard's work. The work learns from `lease.signal` to stop, for any reason. */
 
-import { AbortScope, errorCode, onAbort, propertiesOf, QuorateError, whenAborted } from "@quorate/base";
+import { AbortScope, errorCode, onAbort, propertiesOf, QuorateError } from "@quorate/base";
 import type { Lease } from "../api/lease.ts";
 import type { JobOptions, Work, WorkOptions } from "../api/recipes.ts";
 import { LeaseLostError, type LossReason, lostDuringWork } from "../errors.ts";
@@ -19,15 +19,17 @@ interface LeasedAttemptOptions extends JobOptions, WorkOptions {
   readonly stop: AbortSignal;
   /** How long the work may continue after any request to return. By default, a handover has no limit. */
   readonly handoverTimeoutMs?: number;
-  /** Keeps the lease after the work has returned, until a handover. */
-  readonly keepsLease?: boolean;
 }
 
 export type LeasedEnd<Result> = (
   | WorkOutcome<Result>
   /** The work did not start, or it threw only because it was asked to stop. */
   | { readonly kind: "stopped"; readonly error: unknown }
-) & { readonly hasTimedOut?: boolean };
+) & {
+  readonly hasTimedOut?: boolean;
+  /** What the work has started may still run, so another attempt would do the job twice. */
+  readonly hasReturnedEarly?: boolean;
+};
 
 /** The work can cause these losses. The others result from an outage or from an operator's decision. */
 const verdictByLoss: Partial<Record<LossReason, "crashed" | "failed">> = {
@@ -63,9 +65,14 @@ export async function runLeasedAttempt<Result>(
   }
   // Record a shutdown at its start, because the client may be closed by the time the work returns.
   const cancel = onAbort(task.stopping, () => void record({ kind: "shutDown" }));
+  // A leader can resign while its work runs. The next one would take an attempt without an end for a crash.
+  ports.workTracker.beforeRelease(lease, () => {
+    if (recording !== undefined) return recording;
+    const error: unknown = asked.signal.reason;
+    return errorCode(error) === "TIMED_OUT" ? record({ kind: "failed", error }, true) : log.resign(lease);
+  });
   const end = await supervise(ports, lease, options, asked, work).finally(cancel);
-  if (end.kind === "done" && options.keepsLease) await whenAborted(asked);
-  let verdict: Verdict = { kind: end.kind === "done" && !asked.ended ? "healthy" : "excused" };
+  let verdict: Verdict = { kind: "excused" };
   if (end.kind === "failed" && !(task.stopping.aborted && errorCode(end.error) === "CLOSED")) verdict = end;
   if (end.kind === "lost") verdict = { ...end, kind: verdictByLoss[end.error.reason] ?? "excused" };
   const cause = end.kind === "lost" && !isInterruption(end.error.cause) ? end.error.cause : undefined;
@@ -88,14 +95,30 @@ async function supervise<Result>(
   const lost = lease.signal;
   const signals = [stopTimeoutMs === undefined ? lost : asked.signal, options.signal];
   let running: Promise<WorkOutcome<Result>> | undefined;
-  const end = await runAttempt(task, { signals, runTimeoutMs, stopTimeoutMs }, async (signal) => {
+  let hasReturnedEarly = false;
+  const enclosed = ports.workTracker.enclose(lease, false);
+  const revoke = (why: string): void => enclosed.revoke(why);
+  // Work that throws or returns early may have left a timer running, and its role is about to pass on.
+  const untilAsked = async (): Promise<Result> => {
+    try {
+      const result = await work(ports.workTracker.withSignal(lease, asked.signal));
+      hasReturnedEarly = !asked.ended && lease.remainingMs() > 0;
+      if (hasReturnedEarly) revoke("the work returned before its signal aborted");
+      return result;
+    } catch (error) {
+      revoke("the work has thrown an error");
+      throw error;
+    }
+  };
+  const end = await runAttempt(task, { signals, runTimeoutMs, stopTimeoutMs, revoke }, async (signal) => {
     if (asked.ended) return;
     const cancel = onAbort(signal, () => asked.abort(signal.reason));
-    running = runHeld(ports, lease, () => work(ports.workTracker.withSignal(lease, asked.signal)), options);
+    running = runHeld(ports, lease, () => enclosed.run(untilAsked), options);
     await running.finally(cancel);
   });
   if (running === undefined) return { kind: "stopped", error: undefined };
   if (end.isAbandoned) ports.workTracker.abandon(lease);
+  if (hasReturnedEarly) return { kind: "failed", error: returnedEarly(options), hasReturnedEarly };
   if (end.kind === "failed") return { ...end, hasTimedOut: true };
   if (!end.isAbandoned || lease.status === "released") {
     const outcome = await running;
@@ -106,6 +129,19 @@ async function supervise<Result>(
   if (asked.signal.reason === lost.reason) return { kind: "lost", error: lostDuringWork(lost.reason) };
   const message = `The work under lease ${JSON.stringify(lease.name)} did not stop in time. The lease has ended.`;
   return { kind: "failed", error: new QuorateError("TIMED_OUT", message, { outcome: "unknown" }) };
+}
+
+function returnedEarly({ task, log }: LeasedAttemptOptions): QuorateError {
+  const { shard } = log.options;
+  const [subject, signal] =
+    shard === undefined
+      ? [task.subject, "lease.signal"]
+      : [`shard ${JSON.stringify(shard)} of the ${task.subject}`, "shard.signal"];
+  const message =
+    `The work of the ${subject} returned before its signal aborted. A timer or a consumer that it has started would ` +
+    `run beside the next holder, so this process has stopped taking the role. Keep working until ${signal} aborts, ` +
+    "then stop what you started, and return. For work that ends by itself, use lock(name).run() or once().";
+  return new QuorateError("INVALID_STATE", message, { outcome: "unknown" });
 }
 
 export function isCountedLoss(error: unknown): boolean {

@@ -3,11 +3,10 @@
  * holders.
  */
 
-import { AsyncLocalStorage } from "node:async_hooks";
 import { QuorateError, requireFunction } from "@quorate/base";
 import { parseValue, text } from "@quorate/base/options";
 import { maxLeaseCapacity } from "@quorate/protocol";
-import type { AcquireOptions, Lease, LeaseStore } from "../api/lease.ts";
+import type { AcquireOptions, Lease } from "../api/lease.ts";
 import type { Lock, ReadWriteLock, Semaphore, SemaphoreOptions, Work, WorkOptions } from "../api/recipes.ts";
 import { checkOptions } from "../options.ts";
 import type { RecipeMeter } from "../supervision/meters.ts";
@@ -21,15 +20,6 @@ interface Target {
   /** Plain locks have no metrics, because an application may use very many lock names, such as one per record. */
   readonly meter?: RecipeMeter;
 }
-
-interface Run {
-  readonly store: LeaseStore;
-  readonly lease: Lease;
-}
-
-/** The `run` calls that enclose the current code. */
-const enclosing = new AsyncLocalStorage<readonly Run[]>();
-let activeRuns = 0;
 
 export function createLock(ports: RecipePorts, name: string): Lock {
   parseValue(text, name, "The name");
@@ -103,13 +93,15 @@ function rejectNested(ports: RecipePorts, { kind, name }: Target): void {
   }
 }
 
-/** Returns the enclosing calls of `runEnclosed` that still hold their leases. */
-function enclosingRuns({ workTracker }: RecipePorts): Run[] {
-  return enclosing.getStore()?.filter(({ lease }) => workTracker.isHeld(lease)) ?? [];
+/** Returns the leases that the enclosing calls of `run` and `once` still hold. */
+function enclosingLeases({ workTracker }: RecipePorts): Lease[] {
+  return workTracker
+    .enclosing()
+    .flatMap(({ isCall, isRunning, lease }) => (isCall && isRunning && lease.remainingMs() > 0 ? lease : []));
 }
 
 export function isHeldByEnclosingRun(ports: RecipePorts, name: string): boolean {
-  return enclosingRuns(ports).some(({ store, lease }) => store === ports.lease && lease.name === name);
+  return enclosingLeases(ports).some((lease) => lease.name === name);
 }
 
 async function runLocked<Result>(
@@ -133,7 +125,7 @@ export async function runDrained<Result>(
   options: WorkOptions,
 ): Promise<Result> {
   const { supervisor } = ports;
-  const isNested = enclosingRuns(ports).some(({ store }) => store === ports.lease);
+  const isNested = enclosingLeases(ports).length > 0;
   supervisor.admitCall(isNested);
   const lease = await acquire();
   let call: Disposable;
@@ -149,18 +141,7 @@ export async function runDrained<Result>(
   throw outcome.error;
 }
 
-/** Runs `work`. Inside `work`, `isHeldByEnclosingRun` can find `lease`. */
-export async function runEnclosed<Result>(
-  ports: RecipePorts,
-  lease: Lease,
-  work: Work<Result>,
-): Promise<Result> {
-  activeRuns += 1;
-  try {
-    return await enclosing.run([...enclosingRuns(ports), { store: ports.lease, lease }], work, lease);
-  } finally {
-    activeRuns -= 1;
-    // Disable the AsyncLocalStorage when no `run` call is active, because it slows down every promise in the process.
-    if (activeRuns === 0) enclosing.disable();
-  }
+/** Runs the work of a call, whose writes `lease` fences. */
+export function runEnclosed<Result>(ports: RecipePorts, lease: Lease, work: Work<Result>): Promise<Result> {
+  return ports.workTracker.enclose(lease, true).run(() => work(lease));
 }

@@ -16,7 +16,7 @@ import type { Cluster } from "../api/cluster.ts";
 import type { Lease } from "../api/lease.ts";
 import type { FencedOptions, RequestOptions } from "../api/types.ts";
 import { keyBytes } from "../encoding/keys.ts";
-import type { RecipeLeaseStore } from "../lease/options.ts";
+import type { RecipeLeaseStore, Write } from "../lease/options.ts";
 import { undoTimeoutMs } from "../shutdownTimeouts.ts";
 import type { RecipeMeters } from "../supervision/meters.ts";
 import type { Supervisor } from "../supervision/supervisor.ts";
@@ -25,6 +25,8 @@ import type { WorkPorts } from "./runWithLease.ts";
 
 export interface RecipePorts extends Pick<Cluster, "kv">, WorkPorts {
   readonly lease: RecipeLeaseStore;
+  /** Makes a write that the application has asked for. `kv` has no default fence. */
+  readonly write: Write;
   readonly requestTimeoutMs: number;
   readonly sessionTtlMs: number;
   /** The default of every `holder` option. `lease.acquire` applies it by itself. */

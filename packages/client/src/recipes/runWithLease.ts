@@ -7,6 +7,7 @@ import { type Clock, callListener, QuorateError } from "@quorate/base";
 import type { Lease } from "../api/lease.ts";
 import type { Work, WorkOptions } from "../api/recipes.ts";
 import { LeaseLostError, lostDuringWork } from "../errors.ts";
+import type { EnclosingWork } from "../supervision/enclosingWork.ts";
 import { isTraced, traced, workChannel } from "../tracing.ts";
 
 const closedDuringWork =
@@ -20,8 +21,12 @@ export interface WorkPorts {
     track(lease: Lease): () => void;
     /** Replaces the signals of `lease`. `signal` must abort when the lease ends. */
     withSignal(lease: Lease, signal: AbortSignal): Lease;
-    /** For a downgraded lease, checks the shared lease that replaced it. */
-    isHeld(lease: Lease): boolean;
+    /** Makes the release of `lease` wait for `wait`, which must not reject. */
+    beforeRelease(lease: Lease, wait: () => Promise<void>): void;
+    /** Prepares a call of the application's work, whose writes `lease` fences. */
+    enclose(lease: Lease, isCall: boolean): EnclosingWork;
+    /** Returns the works that have started the current code. */
+    enclosing(): readonly EnclosingWork[];
     /** Gives up the lease of work that does not stop. The lease is lost, not released. */
     abandon(lease: Lease): void;
   };

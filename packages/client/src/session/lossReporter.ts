@@ -18,6 +18,7 @@ import {
 } from "@quorate/protocol";
 import type { SessionLostEvent } from "../api/cluster.ts";
 import { formatKey } from "../encoding/keys.ts";
+import { asPartOf, noWork } from "../supervision/enclosingWork.ts";
 import type { Warn } from "../supervision/warnings.ts";
 
 /** How long `health()` warns about a lost session. The warning stays longer while `#missing` contains any key. */
@@ -96,7 +97,7 @@ export class SessionLossReporter {
       );
     }
     for (const listener of [...this.#listeners]) {
-      callListener("onSessionLost", () => listener({ session, reason, keys }));
+      asPartOf(noWork, () => callListener("onSessionLost", () => listener({ session, reason, keys })));
     }
   }
 

@@ -32,6 +32,8 @@ export interface AttemptOptions {
   readonly stopTimeoutMs?: number | undefined;
   /** See `Supervisor.lastChances`. */
   readonly isLastChance?: boolean;
+  /** Refuses the writes of work that has timed out or is abandoned, although its lease may still be held. */
+  readonly revoke?: (why: string) => void;
 }
 
 export type AttemptEnd<Result> = (
@@ -65,6 +67,7 @@ export async function runScopedAttempt<Result, Context>(
     health,
     stopTimeoutMs = defaultStopTimeoutMs,
     isLastChance = false,
+    revoke,
   }: AttemptOptions,
   work: (scope: AbortScope) => Result | Promise<Result>,
 ): Promise<AttemptEnd<Result>> {
@@ -75,6 +78,7 @@ export async function runScopedAttempt<Result, Context>(
   const fail = (code: "TIMED_OUT" | "UNHEALTHY", what: string): void => {
     if (scope.ended) return;
     failure = new QuorateError(code, `The work of the ${subject} ${what}.`, { outcome: "unknown" });
+    revoke?.(`the work ${what}`);
     scope.abort(failure);
   };
   if (runTimeoutMs !== undefined && runTimeoutMs < Infinity) {
@@ -96,6 +100,7 @@ export async function runScopedAttempt<Result, Context>(
     end = await withTimeout(clock, stopTimeoutMs / 2, running);
   }
   const isAbandoned = end === undefined;
+  if (isAbandoned) revoke?.("the work did not stop in time");
   // Work often returns early when its signal aborts, so a result after an abort does not mean success.
   if (failure !== undefined) return { kind: "failed", error: failure, isAbandoned };
   if (end === undefined || scope.ended) return { kind: "interrupted", isAbandoned };

@@ -121,6 +121,11 @@ export class AttemptLog {
     await withTimeout(clock, recordWaitMs, this.#record(lease, verdict));
   }
 
+  /** Records a resignation as a good end, before the work has returned. Waits at most a second. Never rejects. */
+  async resign(lease: Lease): Promise<void> {
+    await withTimeout(this.#ports.clock, recordWaitMs, this.#record(lease, { kind: "healthy" }));
+  }
+
   async #record(lease: Lease, verdict: Verdict): Promise<void> {
     const { logger } = this.#ports;
     const ttlMs = recordTtlMs[this.isExhausted ? "exhausted" : "retried"];

@@ -32,11 +32,12 @@ export function createBarrier(ports: RecipePorts, name: string): Barrier {
   }
   return {
     name,
-    async set(options = {}) {
-      const { attached = false, ...request } = checkOptions("barrier.set", options);
-      const { succeeded: created, revision } = await kv.txn(
-        { if: [{ key, version: 0 }], then: [{ put: key, value: "", attached }] },
-        request,
+    async set(options) {
+      const { succeeded: created, revision } = await ports.write(
+        "barrier.set",
+        options,
+        ({ attached = false, ...request }) =>
+          kv.txn({ if: [{ key, version: 0 }], then: [{ put: key, value: "", attached }] }, request),
       );
       const clusterId = ports.clusterId();
       if (created) meter.count("set");
@@ -49,8 +50,8 @@ export function createBarrier(ports: RecipePorts, name: string): Barrier {
         },
       };
     },
-    async remove(options = {}) {
-      const deleted = await kv.delete(key, checkOptions("barrier.remove", options));
+    async remove(options) {
+      const deleted = await ports.write("barrier.remove", options, (request) => kv.delete(key, request));
       if (deleted) meter.count("removed");
       return deleted;
     },

@@ -65,7 +65,7 @@ export function queueMethod(ports: RecipePorts, requests: QueueRequests): Cluste
 
 /** `receivers` is shared by all queue objects of the client, because the leader knows one waiter per session. */
 function createQueue<Body>(queue: QueueContext, receivers: Map<string, Receivers>): Queue<Body> {
-  const { name, nameBytes, requests } = queue;
+  const { name, nameBytes, requests, write } = queue;
   const closed = new AbortController();
   const receive: Receive<Body> = (max, waits, options, onStall) => {
     const call = {
@@ -94,7 +94,7 @@ function createQueue<Body>(queue: QueueContext, receivers: Map<string, Receivers
   };
   return {
     name,
-    send: async (body, options = {}) => send(queue, body as Value, checkOptions("queue.send", options)),
+    send: (body, options) => write("queue.send", options, (request) => send(queue, body as Value, request)),
     receive: async (options = {}) =>
       (await receive(1, true, checkOptions("queue.receive", options)))[0] as QueueMessage<Body>,
     receiveMany: async (max, options = {}) =>
@@ -106,19 +106,18 @@ function createQueue<Body>(queue: QueueContext, receivers: Map<string, Receivers
       return startWorker(queue, { receive, workers, closed: closed.signal }, handler, options);
     },
     get: async (message, options = {}) => get(queue, message, checkOptions("queue.get", options)),
-    cancel: async (message, options = {}) => cancel(queue, message, checkOptions("queue.cancel", options)),
-    pause: async (options = {}) => setPaused(true, checkOptions("queue.pause", options)),
-    resume: async (options = {}) => setPaused(false, checkOptions("queue.resume", options)),
+    cancel: (message, options) =>
+      write("queue.cancel", options, (request) => cancel(queue, message, request)),
+    pause: (options) => write("queue.pause", options, (request) => setPaused(true, request)),
+    resume: (options) => write("queue.resume", options, (request) => setPaused(false, request)),
     stats: async (options = {}) => stats(queue, checkOptions("queue.stats", options)),
     peek: async (state, options = {}) =>
       peek(queue, requireState(state), checkOptions("queue.peek", options)),
-    redrive: async (options = {}) =>
-      changeAll(queue, { kind: "redriveMessages" }, checkOptions("queue.redrive", options)),
-    purge: async (state, options = {}) =>
-      changeAll(
-        queue,
-        { kind: "purgeMessages", state: requireState(state) },
-        checkOptions("queue.purge", options),
+    redrive: (options) =>
+      write("queue.redrive", options, (request) => changeAll(queue, { kind: "redriveMessages" }, request)),
+    purge: (state, options) =>
+      write("queue.purge", options, (request) =>
+        changeAll(queue, { kind: "purgeMessages", state: requireState(state) }, request),
       ),
     close,
     async [Symbol.asyncDispose]() {

@@ -166,15 +166,18 @@ export class Runs {
     let running: unknown;
     const { runTimeoutMs, job } = plan;
     this.#attempting += 1;
+    const enclosed = ports.workTracker.enclose(lease, false);
     const options = {
       signals: [interrupt.signal, cancelled],
       runTimeoutMs,
       isLastChance: run.crashes + 1 >= maxCrashes,
+      revoke: (why: string) => enclosed.revoke(why),
     };
     const end = await runAttempt(task, options, (signal) => {
-      jobRun = this.#runOf(run, signal, unsettled.signal);
-      jobRun.check();
-      running = job(jobRun);
+      const started = this.#runOf(run, signal, unsettled.signal);
+      jobRun = started;
+      started.check();
+      running = enclosed.run(() => job(started));
       return running;
     });
     this.#attempting -= 1;

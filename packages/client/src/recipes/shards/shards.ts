@@ -32,13 +32,18 @@ export function createShards(ports: RecipePorts, name: string, options: ShardsOp
   const tasks = new Set<SupervisedTask<string>>();
   let isClosed = false;
 
-  async function serve(worker: WorkerOptions): Promise<void> {
+  async function serve(worker: Omit<WorkerOptions, "giveUp">): Promise<void> {
     const { task, health } = worker;
     const signal = task.stopping;
     const membership = { capacity: maxLeaseCapacity, holder, ttlMs, priority: concurrency, signal };
     const create = async (): Promise<unknown> => initialKeys && store.create(initialKeys, { signal });
     // Create the set once per cluster, so that a worker that joins again does not bring back a deleted set.
     let joinedCluster: string | undefined;
+    let failure: unknown;
+    const giveUp = (error: unknown): void => {
+      failure ??= error;
+      task.interrupt();
+    };
     tasks.add(task);
     const joining = task.repeat(async (recovered) => {
       if (health !== undefined) await task.untilHealthy(health, signal);
@@ -47,9 +52,10 @@ export function createShards(ports: RecipePorts, name: string, options: ShardsOp
       if (joinedCluster !== undefined && joinedCluster !== member.clusterId) await create();
       joinedCluster = member.clusterId;
       recovered();
-      await new ShardWorker(ports, store, member, worker).run();
+      await new ShardWorker(ports, store, member, { ...worker, giveUp }).run();
     });
     await joining.finally(() => tasks.delete(task));
+    if (failure !== undefined) throw failure;
     if (!isClosed && !worker.signal?.aborted) ports.supervisor.requireOpen();
   }
 
@@ -75,16 +81,16 @@ export function createShards(ports: RecipePorts, name: string, options: ShardsOp
       if (isClosed) return;
       await ports.supervisor.run(supervision, (task) => serve({ ...run, holder, ttlMs, work, task, health }));
     },
-    async setKeys(newKeys, given = {}) {
-      const request = checkOptions("shards.setKeys", given);
-      await sweep(await store.update(sortedKeys(newKeys), request), request);
-    },
+    setKeys: (newKeys, given) =>
+      ports.write("shards.setKeys", given, async (request) =>
+        sweep(await store.update(sortedKeys(newKeys), request), request),
+      ),
     status: async (given = {}) => statusOf(ports, store, checkOptions("shards.status", given)),
-    async remove(given = {}) {
-      const request = checkOptions("shards.remove", given);
-      await ports.kv.delete(store.key, request);
-      await sweep(assignmentIn(undefined), request);
-    },
+    remove: (given) =>
+      ports.write("shards.remove", given, async (request) => {
+        await ports.kv.delete(store.key, request);
+        await sweep(assignmentIn(undefined), request);
+      }),
     close,
     [Symbol.asyncDispose]() {
       for (const task of tasks) task.warnIfNew();

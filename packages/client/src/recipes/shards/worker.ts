@@ -31,6 +31,8 @@ export interface WorkerOptions extends ShardRunOptions {
   readonly holder: string;
   readonly ttlMs: number;
   readonly work: (shard: Shard) => unknown;
+  /** Stops the worker for good. */
+  readonly giveUp: (error: unknown) => void;
 }
 
 const failuresBeforeMove = 2;
@@ -201,10 +203,11 @@ export class ShardWorker {
       .acquire(this.#store.shardPrefix + key, { holder, ttlMs, signal: stop })
       .finally(this.#meter.track("waiting"));
     this.#meter.count("acquired");
-    const options = { ...this.#options, log, stop, handoverTimeoutMs, keepsLease: true };
+    const options = { ...this.#options, log, stop, handoverTimeoutMs };
     const untrack = this.#meter.track("owned");
     try {
-      await runLeasedAttempt(this.#ports, lease, options, () => work(this.#shardOf(key, lease)));
+      const end = await runLeasedAttempt(this.#ports, lease, options, () => work(this.#shardOf(key, lease)));
+      if (end.kind === "failed" && end.hasReturnedEarly) this.#options.giveUp(end.error);
     } finally {
       untrack();
       this.#meter.count(lease.status);

@@ -1,5 +1,6 @@
 /** A client that reaches a healthy quorum must keep working, whatever is wrong with the node that it has used. */
 import { errorText } from "@quorate/base";
+import type { Lease } from "@quorate/client";
 import type { SimulatedHost } from "../../cluster/host.ts";
 import { setHanging } from "../../environment/disk/stores.ts";
 import type { DeterministicRandom } from "../../environment/random.ts";
@@ -65,8 +66,9 @@ function checkJobStarts(simulation: Simulation, healthy: HealthySet, host: Simul
   const onError = (error: unknown): void => {
     problem ??= errorText(error);
   };
-  const work = (): void => {
+  const work = (lease: Lease): Promise<void> => {
     hasStarted = problem === undefined;
+    return lease.release();
   };
   host.running?.store?.election("sick node").lead(work, { onError }).catch(onError);
   return new Deadline(simulation, healthy).waitFor(() => {
