@@ -17,6 +17,7 @@ import { quorateCommand } from "../harness/real/nodeProcess.ts";
 import { RealCluster } from "../harness/real/realCluster.ts";
 import { isRunning, readPid } from "../harness/real/running.ts";
 import { until, within } from "../harness/real/waiting.ts";
+import { staying } from "../harness/simulated/leases.ts";
 
 interface Running {
   readonly child: ChildProcess;
@@ -198,6 +199,67 @@ describe("quorate group", () => {
     await using _member = await contender.group("api").join({ id: "x", data: { port: 80 } });
     expect(await finished("group", "list")).toBe("0: NAME  MEMBERS\napi   1\n");
     expect(await finished("group", "show", "api")).toMatch(/^x +\d+ +{"port":80}$/m);
+  });
+});
+
+describe("inside quorate lock", () => {
+  const self = `${process.execPath} ${quorateCommand}`;
+
+  it("the same lock fails at once, but not after its release", async () => {
+    const inner = [process.execPath, quorateCommand, "lock"];
+    const nested = await finished(
+      "lock",
+      "outer",
+      "--",
+      ...inner,
+      "middle",
+      "--",
+      ...inner,
+      "outer",
+      "--",
+      "true",
+    );
+    expect(nested).toMatch(/^125: quorate: An enclosing quorate lock already holds "outer"/);
+    await finished("lock", "outer", "--", "sh", "-c", `export -p > ${folder}/environment`);
+    expect(
+      await finished(
+        "lock",
+        "x",
+        "--",
+        "sh",
+        "-c",
+        `. ${folder}/environment; ${self} lock outer -- echo ran`,
+      ),
+    ).toBe("0: ran\n");
+  });
+
+  it("writes are fenced, except with --no-fence or in another cluster", async () => {
+    await using other = await RealCluster.start({ size: 1 });
+    const writes = [
+      "put k 2",
+      "delete k",
+      "txn -",
+      "queue send q 1",
+      "schedule remove s",
+      `lock in -- ${self} put k 2`,
+    ];
+    const alias = cluster.endpoints[0]!.replace("127.0.0.1", "localhost");
+    const unfenced = [
+      "put free 1 --no-fence",
+      `lock fenced -- ${self} put free 2`,
+      `put k 3 --endpoints ${other.endpoints[0]}`,
+    ];
+    const late = [...writes, `put k 2 --endpoints ${alias}`, ...unfenced].map(
+      (write) => `echo '{"then":[]}' | ${self} ${write} >/dev/null; echo "exit $?"`,
+    );
+    const script = `${self} put k 1; export -p > ${folder}/fenced`;
+    expect(await finished("lock", "fenced", "--", "sh", "-c", script)).toMatch(/^0: /);
+    const output = await finished("lock", "x", "--", "sh", "-c", `. ${folder}/fenced; ${late.join("; ")}`);
+    expect(output.match(/(?<=exit )\d+/g)).toEqual([..."4444444000"]);
+    expect(output).toContain(
+      'under the lease "fenced", which fences its writes and needs read permission. To write without a fence, add --no-fence',
+    );
+    expect((await contender.kv.get("k"))?.value).toBe(1);
   });
 });
 
@@ -457,7 +519,7 @@ describe("quorate lease", () => {
 
   it("shows the workers and owners of a shard set", async () => {
     await using shards = contender.shards("parts", { keys: ["p0", "p1"], holder: "w", concurrency: 1 });
-    await new Promise((resolve, reject) => shards.run(resolve).catch(reject));
+    await new Promise((resolve, reject) => shards.run(staying(resolve)).catch(reject));
     const { ended, out } = quorate("shards", "parts");
     expect(await within("the end", ended), out()).toBe(0);
     expect(out()).toMatch(/^w +\d+ +1 +1\n\n.*\np0 +w +\d+ +\d+\np1 +- +- +-$/m);

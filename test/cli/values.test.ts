@@ -174,7 +174,7 @@ describe("quorate put", () => {
       return entry;
     });
     using _connection = vi
-      .spyOn(connection, "withCluster")
+      .spyOn(connection, "withFencedCluster")
       .mockImplementation((_, use) => use(cluster as Cluster as ClientCluster));
     await run(runPut, ["race", "false"]);
     expect(await stored("race")).toBe("json false");

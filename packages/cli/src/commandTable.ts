@@ -19,6 +19,7 @@ const connection: readonly OptionName[] = [
   "tls-key",
 ];
 
+const writing: readonly OptionName[] = ["no-fence", ...connection];
 const issuing: readonly OptionName[] = ["certs-dir", "days", "json"];
 
 const conditionFailed = "the condition did not hold";
@@ -65,7 +66,7 @@ export const commandTable: readonly CommandSpec[] = [
     usage: "put <KEY> <VALUE>",
     about: "Write a value and print the new revision",
     exitCodes: { 3: unknownWrite, 4: conditionFailed },
-    options: ["format", "if-revision", "if-absent", "ttl", ...connection],
+    options: ["format", "if-revision", "if-absent", "ttl", ...writing],
     optionDescriptions: {
       ttl: "delete the key after this time, such as 30s or 14d, or never (default: keep its expiry)",
     },
@@ -85,7 +86,7 @@ export const commandTable: readonly CommandSpec[] = [
     usage: "delete [KEY]",
     about: "Delete a key, or all keys with a prefix",
     exitCodes: { 3: unknownWrite, 4: conditionFailed, 5: "the key does not exist" },
-    options: ["prefix", "all", "if-revision", ...connection],
+    options: ["prefix", "all", "if-revision", ...writing],
     example: "--prefix jobs/",
     notes:
       "Prints the number of deleted keys. With --prefix or --all, deletes up to 131,072 keys atomically, and more in several steps.",
@@ -112,7 +113,7 @@ export const commandTable: readonly CommandSpec[] = [
       4: "the else branch ran",
       5: "a put with keepValue or keepSession found no key",
     },
-    options: connection,
+    options: writing,
     example: "txn.json",
     notes:
       'If FILE is -, reads standard input. Format:\n{"if": [{"key": "a", "version": 0}], "then": [{"put": "a", "value": 1}], "else": [{"get": "a"}]}',
@@ -144,7 +145,7 @@ export const commandTable: readonly CommandSpec[] = [
         usage: "redrive <NAME> [ID]",
         about: "Make one or all dead letters ready again",
         exitCodes: { 5: "the dead letter does not exist" },
-        options: ["all", ...connection],
+        options: ["all", ...writing],
         optionDescriptions: { all: "select every dead letter, in place of an ID" },
         example: "mail --all",
       },
@@ -152,7 +153,7 @@ export const commandTable: readonly CommandSpec[] = [
         usage: "send <NAME> <BODY>",
         about: "Send a message and print its ID",
         exitCodes: { 3: unknownWrite },
-        options: ["at", "delay", "ordering-key", "deduplication-id", "replace", ...connection],
+        options: ["at", "delay", "ordering-key", "deduplication-id", "replace", ...writing],
         optionDescriptions: {
           at: "deliver at this date and time, such as 2030-01-31T03:00Z",
           "deduplication-id":
@@ -165,18 +166,18 @@ export const commandTable: readonly CommandSpec[] = [
         usage: "cancel <NAME> [ID]",
         about: "Delete a message",
         exitCodes: { 5: "the message is in flight or does not exist" },
-        options: ["deduplication-id", ...connection],
+        options: ["deduplication-id", ...writing],
         optionDescriptions: {
           "deduplication-id": "select the message that was sent with this ID, in place of ID",
         },
         example: "mail --deduplication-id welcome/7",
       },
-      { usage: "pause <NAME>", about: "Stop delivering messages", options: connection, example: "mail" },
-      { usage: "resume <NAME>", about: "Deliver messages again", options: connection, example: "mail" },
+      { usage: "pause <NAME>", about: "Stop delivering messages", options: writing, example: "mail" },
+      { usage: "resume <NAME>", about: "Deliver messages again", options: writing, example: "mail" },
       {
         usage: "purge <NAME> <STATE>",
         about: "Delete all messages in a state",
-        options: connection,
+        options: writing,
         example: "mail dead",
         notes: "If STATE is all, empties the queue.",
       },
@@ -418,7 +419,7 @@ export const commandTable: readonly CommandSpec[] = [
           3: "either cluster is unavailable, or the import was interrupted",
           4: "keys conflict with those in the store",
         },
-        options: ["prefix", "dry-run", "overwrite", "min-revision", ...source, ...connection],
+        options: ["prefix", "dry-run", "overwrite", "min-revision", ...source, ...writing],
         example: "http://127.0.0.1:2379 --prefix /app/ --dry-run",
         notes: "Skips keys that have a lease. If the import is interrupted, run it again.",
         optionDescriptions: {
@@ -458,6 +459,7 @@ export const commandTable: readonly CommandSpec[] = [
     example: "nightly -- ./job",
     notes:
       "CMD receives QUORATE_TERM and QUORATE_DEADLINE, and quorate exits with the exit code of CMD.\n" +
+      "The lease fences the writes of the quorate commands that CMD runs.\n" +
       "CMD receives SIGTERM if the lease is about to expire or another client requests a handover.\n" +
       "CMD receives SIGKILL at the lease's deadline.\n" +
       inheritedCredential,
@@ -506,7 +508,7 @@ export const commandTable: readonly CommandSpec[] = [
         usage: "trigger <NAME>",
         about: "Request an extra run and print its ID",
         exitCodes: noSchedule,
-        options: ["wait", ...connection],
+        options: ["wait", ...writing],
         example: "backup --wait 10m",
         optionDescriptions: { wait: "wait this long for the result; exit with 1 unless the run completes" },
       },
@@ -514,28 +516,28 @@ export const commandTable: readonly CommandSpec[] = [
         usage: "cancel <NAME> <RUN>",
         about: "Cancel an active or requested run",
         exitCodes: { 5: "the schedule or the run does not exist" },
-        options: connection,
+        options: writing,
         example: "backup backup@manual-42",
       },
       {
         usage: "pause <NAME>",
         about: "Skip all occurrences until the schedule is resumed",
         exitCodes: noSchedule,
-        options: connection,
+        options: writing,
         example: "backup",
       },
       {
         usage: "resume <NAME>",
         about: "Resume a paused schedule",
         exitCodes: noSchedule,
-        options: connection,
+        options: writing,
         example: "backup",
       },
       {
         usage: "rewind [NAME]",
         about: "Continue from the present after a clock was ahead",
         exitCodes: noSchedule,
-        options: ["all", ...connection],
+        options: ["all", ...writing],
         optionDescriptions: { all: "rewind every schedule that is ahead, and print their number" },
         example: "backup",
         notes: "Keeps the history. An occurrence that has run early runs again when it is due.",
@@ -544,7 +546,7 @@ export const commandTable: readonly CommandSpec[] = [
         usage: "remove <NAME>",
         about: "Delete a schedule, and stop its replicas",
         exitCodes: noSchedule,
-        options: connection,
+        options: writing,
         example: "backup",
       },
     ],

@@ -53,6 +53,7 @@ const definitions = {
   "max-attempts": { value: "N", about: "fail a run after N non-zero exit codes or timeouts (default: 1)" },
   missed: { value: "POLICY", about: "overdue occurrences to run: latest, all or skip (default: latest)" },
   nodes: { value: "N", about: "number of nodes: 1, 3 or 5 (default: the existing cluster's size, or 3)" },
+  "no-fence": { about: "inside quorate lock or schedule run, write even if the lease is lost" },
   "no-token": { about: "do not create a token (for a user who has a client certificate)" },
   "ordering-key": { value: "KEY", about: "deliver after the earlier messages with this key have ended" },
   overlap: {

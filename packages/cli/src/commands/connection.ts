@@ -5,6 +5,8 @@
 
 import { type ClientCluster, endpointsIn, withClientVariables } from "@quorate/client/internal";
 import type { CredentialOptions, TokenOptions } from "@quorate/transport";
+import { quorateError } from "../errors.ts";
+import { type InheritedLease, inheritedLeases } from "../lease/inherited.ts";
 import { credentialFile, durationOption, textOption, tlsOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 
@@ -12,9 +14,16 @@ import type { ParsedOptions } from "../program.ts";
 export const localEndpoints: readonly string[] = [7101, 7102, 7103].map((port) => `ws://127.0.0.1:${port}`);
 
 export interface ConnectionOptions {
+  /** The leases that may fence the writes of the command, innermost first. */
+  readonly leases: readonly InheritedLease[];
   readonly endpoints: readonly string[];
   readonly timeoutMs: number;
   readonly credentials: CredentialOptions & TokenOptions;
+}
+
+interface SessionOptions {
+  readonly session: boolean;
+  readonly sessionTtlMs?: number;
 }
 
 export function connectionOptions(
@@ -31,7 +40,8 @@ export function connectionOptions(
     tls: tls && { certFile: textOption(options, "tls-cert") },
   });
   const timeoutMs = durationOption(options, "timeout") ?? 5_000;
-  return Object.freeze({ endpoints, timeoutMs, credentials: { ...credentials, tls } });
+  const leases = options["no-fence"] ? [] : inheritedLeases();
+  return Object.freeze({ leases, endpoints, timeoutMs, credentials: { ...credentials, tls } });
 }
 
 /**
@@ -41,20 +51,61 @@ export function connectionOptions(
 export async function withCluster<Result>(
   options: ConnectionOptions,
   use: (cluster: ClientCluster) => Promise<Result>,
-  session: { readonly session: boolean; readonly sessionTtlMs?: number } = { session: false },
+  session: SessionOptions = { session: false },
+  fence?: InheritedLease,
 ): Promise<Result> {
   const { openClient } = await import("@quorate/client/internal/connect");
-  const cluster = openClient({
-    endpoints: options.endpoints,
-    // A command that runs under a lease can outlive this process.
-    failureDetector: "ttl",
-    ...session,
-    requestTimeoutMs: options.timeoutMs,
-    ...options.credentials,
-  });
+  const cluster = openClient(
+    {
+      endpoints: options.endpoints,
+      // A command that runs under a lease can outlive this process.
+      failureDetector: "ttl",
+      ...session,
+      requestTimeoutMs: options.timeoutMs,
+      ...options.credentials,
+    },
+    fence,
+  );
   try {
     return await use(cluster);
   } finally {
     await cluster.close();
   }
+}
+
+/** Like `withCluster`, for a command that writes. Inside `quorate lock`, the lease fences its writes. */
+export async function withFencedCluster<Result>(
+  options: ConnectionOptions,
+  use: (cluster: ClientCluster) => Promise<Result>,
+  session?: SessionOptions,
+): Promise<Result> {
+  const fence = await fenceOf(options);
+  // A command has room for one fence, so check the outer leases first.
+  const outer = options.leases.filter((lease) => lease !== fence && lease.clusterId === fence?.clusterId);
+  const useIfHeld = async (cluster: ClientCluster): Promise<Result> => {
+    for (const { name, term } of outer) await cluster.lease.verify(`${name}:exclusive:${term}`);
+    return use(cluster);
+  };
+  try {
+    return await withCluster(options, useIfHeld, session, fence);
+  } catch (error) {
+    const fields = quorateError(error);
+    if (fence === undefined || fields === undefined || !fenceCodes.includes(fields.code)) throw error;
+    const message =
+      `${fields.message} This command was started under the lease ${JSON.stringify(fence.name)}, which fences its ` +
+      "writes and needs read permission. To write without a fence, add --no-fence.";
+    throw Object.assign(error as Error, { message });
+  }
+}
+
+const fenceCodes: readonly string[] = ["STALE_TERM", "CLUSTER_CHANGED", "PERMISSION_DENIED"];
+
+/** A lease does not fence the writes to another cluster, unless that has replaced its own at the same address. */
+async function fenceOf(options: ConnectionOptions): Promise<InheritedLease | undefined> {
+  for (const lease of options.leases) {
+    if (lease.endpoints.some((endpoint) => options.endpoints.includes(endpoint))) return lease;
+    const { clusterId } = await withCluster(options, (cluster) => cluster.status());
+    if (clusterId === null || clusterId === lease.clusterId) return lease;
+  }
+  return undefined;
 }

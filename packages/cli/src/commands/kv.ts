@@ -17,7 +17,7 @@ import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
 import { choiceOption, durationOption, integerOption, textOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 import { escapeControls } from "../textTable.ts";
-import { connectionOptions, withCluster } from "./connection.ts";
+import { connectionOptions, withCluster, withFencedCluster } from "./connection.ts";
 import { formatOfNewValue, noteType, requireExactIntegers, valueAsLine, valueIn } from "./values.ts";
 
 /** The store's maximum value size. */
@@ -48,7 +48,7 @@ export async function runPut(positionals: readonly string[], options: ParsedOpti
       `The key has the format ${inferred}. To change it, add --format text, json or bytes.`,
     );
   };
-  const { revision } = await withCluster(connection, async ({ kv }) => {
+  const { revision } = await withFencedCluster(connection, async ({ kv }) => {
     // An update keeps the key's TTL and session, and starts again if the key changes after it was read.
     if (!isPermanent) return kv.update(key, (_, entry) => replacing(entry), { ttlMs });
     if (chosen !== undefined) return kv.put(key, chosen, condition);
@@ -144,7 +144,7 @@ export async function runDelete(positionals: readonly string[], options: ParsedO
     throw new UsageError("--if-revision cannot be used with --prefix or --all.");
   }
   const condition = writeCondition(options);
-  const deleted = await withCluster<number | boolean>(connectionOptions(options), ({ kv }) =>
+  const deleted = await withFencedCluster<number | boolean>(connectionOptions(options), ({ kv }) =>
     prefix === undefined
       ? kv.delete(key, condition)
       : deleteKeys(kv, options.all ? applicationKeys : [{ prefix }]),
@@ -288,7 +288,7 @@ export async function runTxn(positionals: readonly string[], options: ParsedOpti
   const [file = "-"] = positionals;
   const connection = connectionOptions(options);
   const description = parseDescription(await readDescription(file));
-  const done = await withCluster(connection, (cluster) => cluster.kv.txn(description));
+  const done = await withFencedCluster(connection, (cluster) => cluster.kv.txn(description));
   const { succeeded, revision } = done;
   const results: readonly OpResult[] = done.results;
   if (options.json) {

@@ -2,10 +2,11 @@
  * `quorate lock` runs a command under a lease, and exits with the command's exit code. The following codes are
  * reserved: 120 (lease not acquired), 121 (lease lost), 125 (quorate failed), and 126 and 127 (as in `env`).
  */
-import { AbortScope, errorText } from "@quorate/base";
+import { AbortScope, errorText, QuorateError } from "@quorate/base";
 import type { Cluster, Lease } from "@quorate/client";
 import { CommandFailure, exitCodes, quorateError, requireSignals, UsageError } from "../errors.ts";
 import { runGuarded } from "../lease/guardedChild.ts";
+import { inheritedLeases, passOn } from "../lease/inherited.ts";
 import { Interruption } from "../lease/interruption.ts";
 import type { CommandResult, GuardedCommand } from "../lease/watchdogProtocol.ts";
 import { durationOption } from "../optionValues.ts";
@@ -40,9 +41,10 @@ export async function runLock(positionals: readonly string[], options: ParsedOpt
   }
   return withLeases(waiting.ttlMs, options, async (cluster, interruption) => {
     const [name = "", ...argv] = positionals;
+    if (waiting.waitMs !== 0) await rejectNested(cluster, name);
     const acquire = (): Promise<Lease> => acquireLease(cluster, name, waiting, interruption);
     for (let lease = await acquire(); ; lease = await acquire().catch(rejectAfterRun)) {
-      const result = await runUnder(lease, argv, waiting.ttlMs, interruption);
+      const result = await runUnder(lease, guardedCommand(lease, argv, options), interruption);
       // Do not wait again after a termination signal, even if the lease was also lost.
       if (!options.reacquire || result.kind !== "lost" || interruption.signal.aborted) {
         return exitCodeOfResult(result);
@@ -52,6 +54,17 @@ export async function runLock(positionals: readonly string[], options: ParsedOpt
       );
     }
   });
+}
+
+/** The variable can outlast its lease, as in a daemon, so the cluster decides whether that is still held. */
+async function rejectNested(cluster: Cluster, name: string): Promise<void> {
+  const terms = inheritedLeases().flatMap((lease) => (lease.name === name ? lease.term : []));
+  if (terms.length === 0 || !terms.includes((await cluster.lease.get(name))?.term ?? 0)) return;
+  throw new QuorateError(
+    "INVALID_STATE",
+    `An enclosing quorate lock already holds ${JSON.stringify(name)}, so this one would wait for ever. ` +
+      "A lock is not reentrant. Run the inner command directly.",
+  );
 }
 
 /** Reports a failure to reacquire as a lost lease, because any other error would suggest that the command never ran. */
@@ -136,13 +149,12 @@ async function tryAcquire(
 
 async function runUnder(
   lease: Lease,
-  argv: readonly string[],
-  ttlMs: number,
+  command: GuardedCommand,
   interruption: Interruption,
 ): Promise<CommandResult> {
   interruption.isCommandRunning = true;
   try {
-    return await runGuarded(lease, guardedCommand(lease, argv, ttlMs));
+    return await runGuarded(lease, command);
   } finally {
     interruption.isCommandRunning = false;
     await releaseLease(lease);
@@ -152,7 +164,7 @@ async function runUnder(
 export function guardedCommand(
   lease: Lease,
   argv: readonly string[],
-  ttlMs: number,
+  options: ParsedOptions,
   variables: Readonly<Record<string, string>> = {},
 ): GuardedCommand {
   return {
@@ -160,11 +172,12 @@ export function guardedCommand(
     environment: {
       ...process.env,
       ...variables,
+      ...passOn(lease, connectionOptions(options).endpoints),
       QUORATE_TERM: String(lease.term),
       // This is a lower bound, because renewals extend the deadline.
       QUORATE_DEADLINE: String(Math.floor(wallNowMs() + lease.remainingMs())),
     },
-    graceMs: Math.min(maxGraceMs, ttlMs * graceOfTtl),
+    graceMs: Math.min(maxGraceMs, waitingOptions(options).ttlMs * graceOfTtl),
   };
 }
 

@@ -7,7 +7,7 @@ import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
 import { durationOption, integerOption, textOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 import { noteLimit, printRows } from "../textTable.ts";
-import { connectionOptions, withCluster } from "./connection.ts";
+import { connectionOptions, withFencedCluster } from "./connection.ts";
 import { readStandardInput } from "./kv.ts";
 import { formatOfNewValue, looksLikeJson, noteType, valueAsLine, valueIn, withBase64 } from "./values.ts";
 
@@ -27,7 +27,7 @@ export async function runQueue(positionals: readonly string[], options: ParsedOp
       process.stdout.write(`${options.json ? JSON.stringify(json) : text}\n`);
     }
   };
-  await withCluster(connectionOptions(options), async (cluster) => {
+  await withFencedCluster(connectionOptions(options), async (cluster) => {
     if (action === "list") return printStats(cluster, name, limit, options);
     const queue = cluster.queue(name);
     if (action === "peek") return printMessages(queue, (argument ?? "ready") as MessageState, limit, options);

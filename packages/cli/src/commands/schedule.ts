@@ -14,10 +14,11 @@ import { isAhead, isScheduleState, scheduleKey } from "@quorate/protocol";
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
 import { runGuarded } from "../lease/guardedChild.ts";
 import { forwardedSignals } from "../lease/interruption.ts";
+import type { GuardedCommand } from "../lease/watchdogProtocol.ts";
 import { durationOption, integerOption, textOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 import { noteLimit, printRows } from "../textTable.ts";
-import { connectionOptions, withCluster } from "./connection.ts";
+import { connectionOptions, withFencedCluster } from "./connection.ts";
 import { guardedCommand, UnreachableWarning, waitingOptions, withLeases } from "./lock.ts";
 
 export async function runSchedule(positionals: readonly string[], options: ParsedOptions): Promise<number> {
@@ -28,7 +29,7 @@ export async function runSchedule(positionals: readonly string[], options: Parse
   if (action === "rewind" && (name === "") !== (options.all === true)) {
     throw new UsageError("Specify either NAME, or --all to rewind every schedule that is ahead.");
   }
-  await withCluster(
+  await withFencedCluster(
     connectionOptions(options),
     async (cluster) => {
       if (action === "list") {
@@ -144,8 +145,9 @@ function runReplica(
   return withLeases(ttlMs, options, async (cluster, interruption) => {
     let running = 0;
     const job = async (run: ScheduleRun): Promise<void> => {
+      const variables = { QUORATE_RUN_ID: run.id, QUORATE_ATTEMPT: String(run.attempt) };
       interruption.isCommandRunning = ++running > 0;
-      await runCommand(run, argv, ttlMs).finally(() => {
+      await runCommand(run, guardedCommand(run.lease, argv, options, variables)).finally(() => {
         interruption.isCommandRunning = --running > 0;
       });
     };
@@ -164,14 +166,14 @@ function runReplica(
   });
 }
 
-async function runCommand(run: ScheduleRun, argv: readonly string[], ttlMs: number): Promise<void> {
+async function runCommand(run: ScheduleRun, command: GuardedCommand): Promise<void> {
   const { lease, term } = run;
   const stop = new AbortController();
   onAbort(run.signal, () => stop.abort());
   const removeListener = onAbort(lease.handoverSignal, () => stop.abort());
   const result = await runGuarded(
     { term, signal: lease.signal, remainingMs: () => lease.remainingMs(), handoverSignal: stop.signal },
-    guardedCommand(lease, argv, ttlMs, { QUORATE_RUN_ID: run.id, QUORATE_ATTEMPT: String(run.attempt) }),
+    command,
     forwardedSignals.filter((signal) => signal !== "SIGTERM" && signal !== "SIGINT"),
   ).finally(removeListener);
   if (result.kind === "notStarted") throw new Error(`Cannot run the command: ${result.message}.`);

@@ -10,7 +10,7 @@ import { minRevisionOption, textOption } from "../../optionValues.ts";
 import type { ParsedOptions } from "../../program.ts";
 import { progressPrinter } from "../../progress.ts";
 import { escapeControls } from "../../textTable.ts";
-import { connectionOptions, withCluster } from "../connection.ts";
+import { connectionOptions, withFencedCluster } from "../connection.ts";
 import { keyAsJson } from "../kv.ts";
 import { type ImportResult, importKeys } from "./copy.ts";
 import { KeyList } from "./plan.ts";
@@ -32,7 +32,7 @@ export async function runImport([, endpoint = ""]: readonly string[], given: Par
   const { timeoutMs } = connection;
   using source = new EtcdSource({ ...serverOf(endpoint, given), user: userOf(given), timeoutMs, signal });
   // Use a session, so that the client can safely retry a write after a leader change.
-  const result = await withCluster(
+  const result = await withFencedCluster(
     connection,
     (cluster) => importKeys({ source, cluster, prefix, signal, progress }, options),
     { session: true },
