@@ -24,6 +24,7 @@ interface Options extends Sizes {
 /** Programs that print their own results. */
 const standalone = [
   "failover",
+  "fence",
   "footprint",
   "import",
   "isolation",
