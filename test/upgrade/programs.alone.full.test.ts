@@ -17,10 +17,14 @@ interface Step {
 }
 
 const seeds: Step = { row: "A seed gives the same run only within one release." };
+const returnsEarly: Step = { row: "whose work can return before its signal aborts", fails: true };
 
 /** The blocks that behave differently now. */
 const steps: Readonly<Record<string, Step>> = {
   "README.md:100": seeds,
+  "docs/guide/leases/choosing-durations.md:6": returnsEarly,
+  "docs/guide/leases/elections.md:59": returnsEarly,
+  "docs/guide/migrating/locks.md:29": returnsEarly,
   "docs/guide/testing/replaying-a-failure.md:6": seeds,
   "docs/guide/testing/simulation.md:8": seeds,
   "docs/guide/testing/simulation.md:22": seeds,
@@ -39,12 +43,16 @@ const withVaryingIntegers = [
   "docs/guide/store/expiring-keys.md:5",
 ];
 
+/** The two workers of this block finish in either order. */
+const withVaryingOrder = "docs/guide/recipes/barriers.md:6";
+
 /** Hides times, terms and ids. */
 function comparable({ place }: CodeBlock, output: string): string {
   const hidden = output
     .replace(/\d{4}-\d\d-\d\dT[\d:.]+Z|\d+\.\d{4,}/g, "TIME")
     .replace(/\b[\da-f]{8}(-?[\da-f]{4}){2,}\b|(?<=checksum |\/tmp\.|127\.0\.0\.1:)\w+/g, "ID")
     .replace(/\d{10,}/g, "TERM");
+  if (place === withVaryingOrder) return hidden.split("\n").sort().join("\n");
   return withVaryingIntegers.includes(place) ? hidden.replace(/\d+ */g, "N ") : hidden;
 }
 
@@ -86,7 +94,7 @@ function compareBlocks(checkout: string): void {
   }
 
   it("have every listed block", () => {
-    const listed = [...Object.keys(steps), ...withVaryingIntegers];
+    const listed = [...Object.keys(steps), ...withVaryingIntegers, withVaryingOrder];
     expect(runnable.map(({ place }) => place)).toEqual(expect.arrayContaining(listed));
   });
 
@@ -98,8 +106,10 @@ function compareBlocks(checkout: string): void {
       const before = comparable(block, await released.run(block));
       if (step === undefined) return expect(await runNow(block)).toBe(before);
       expect(upgradingListAfter(lastRelease)).toContain(step.row);
-      if (step.fails) await expect(runNow(block)).rejects.toThrow();
-      else expect(await runNow(block)).not.toBe(before);
+      if (!step.fails) return expect(await runNow(block)).not.toBe(before);
+      await expect(runNow(block)).rejects.toThrow();
+      // A later block would print the alarm of the failed job.
+      await current.run({ ...block, language: "sh", text: "npx quorate delete --prefix quorate/attempts/" });
     });
   }
 }
