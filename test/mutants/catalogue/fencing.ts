@@ -27,7 +27,7 @@ export const fences: readonly Mutant[] = [
     file: `${fencing}/sql/statements.ts`,
     find: "fence.term <= excluded.term",
     replace: "fence.term < excluded.term",
-    killedBy: sqlite,
+    killedBy: "test/client/fencing/pglite.full.test.ts",
     search: outside,
   },
   {
