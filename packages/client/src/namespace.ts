@@ -2,7 +2,6 @@
 import { invalidArgument, isRecord } from "@quorate/base";
 import type { Namespace } from "./api/cluster.ts";
 import type { LeaseInfo, LeaseStore } from "./api/lease.ts";
-import { keyBytes } from "./encoding/keys.ts";
 import { mapAsync } from "./iterators.ts";
 import { KeyPrefix, prefixedStore } from "./kv/prefixedStore.ts";
 import type { NamespacePorts } from "./kv/store.ts";
@@ -46,7 +45,7 @@ function requirePrefix(text: string): void {
   if (typeof text !== "string") {
     throw invalidArgument(`A namespace prefix must be a string, but has type ${typeof text}.`);
   }
-  keyBytes(text, "namespace prefix");
+  if (text === "") throw invalidArgument("The namespace prefix is empty.");
   if (/[\p{L}\p{M}\p{N}]$/u.test(text)) {
     throw invalidArgument(
       `The namespace prefix ${JSON.stringify(text)} must end with a separator, as in ${JSON.stringify(`${text}/`)}. ` +

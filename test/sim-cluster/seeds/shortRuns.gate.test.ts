@@ -11,6 +11,7 @@ import {
 } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { itWithSeeds } from "../../harness/seeds.ts";
+import { fullTag } from "../../harness/settings.ts";
 import { Coverage, simulateSafely } from "../../harness/simulated/seedRuns.ts";
 import { createRandom } from "../../harness/simulated/simulator.ts";
 
@@ -44,7 +45,7 @@ describe("the raft layer under every fault", () => {
     return simulateSafely({ ...options(seed), checksLiveness: true, profile: { options: limits } });
   });
 
-  it("reaches every required probe", async () => {
+  it("reaches every required probe", { tags: [fullTag] }, async () => {
     const wanted = [
       "conflict truncated",
       "crash with a write in flight",

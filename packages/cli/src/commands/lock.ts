@@ -41,10 +41,11 @@ export async function runLock(positionals: readonly string[], options: ParsedOpt
   }
   return withLeases(waiting.ttlMs, options, async (cluster, interruption) => {
     const [name = "", ...argv] = positionals;
+    const commandUnder = guardedCommand(argv, waiting.ttlMs, options);
     if (waiting.waitMs !== 0) await rejectNested(cluster, name);
     const acquire = (): Promise<Lease> => acquireLease(cluster, name, waiting, interruption);
     for (let lease = await acquire(); ; lease = await acquire().catch(rejectAfterRun)) {
-      const result = await runUnder(lease, guardedCommand(lease, argv, options), interruption);
+      const result = await runUnder(lease, commandUnder(lease), interruption);
       // Do not wait again after a termination signal, even if the lease was also lost.
       if (!options.reacquire || result.kind !== "lost" || interruption.signal.aborted) {
         return exitCodeOfResult(result);
@@ -161,24 +162,25 @@ async function runUnder(
   }
 }
 
+/** Returns the function that describes the command for each lease under which it runs. */
 export function guardedCommand(
-  lease: Lease,
   argv: readonly string[],
+  ttlMs: number,
   options: ParsedOptions,
-  variables: Readonly<Record<string, string>> = {},
-): GuardedCommand {
-  return {
+): (lease: Lease, variables?: Readonly<Record<string, string>>) => GuardedCommand {
+  const { endpoints } = connectionOptions(options);
+  return (lease, variables) => ({
     argv: argv as [string, ...string[]],
     environment: {
       ...process.env,
       ...variables,
-      ...passOn(lease, connectionOptions(options).endpoints),
+      ...passOn(lease, endpoints),
       QUORATE_TERM: String(lease.term),
       // This is a lower bound, because renewals extend the deadline.
       QUORATE_DEADLINE: String(Math.floor(wallNowMs() + lease.remainingMs())),
     },
-    graceMs: Math.min(maxGraceMs, waitingOptions(options).ttlMs * graceOfTtl),
-  };
+    graceMs: Math.min(maxGraceMs, ttlMs * graceOfTtl),
+  });
 }
 
 /** Releases the lease. If that fails, the exit code does not change, because the lease expires anyway. */

@@ -143,11 +143,12 @@ function runReplica(
   // Raise the listener limit, because each concurrent command listens for signals.
   setMaxListeners(64);
   return withLeases(ttlMs, options, async (cluster, interruption) => {
+    const commandUnder = guardedCommand(argv, ttlMs, options);
     let running = 0;
     const job = async (run: ScheduleRun): Promise<void> => {
       const variables = { QUORATE_RUN_ID: run.id, QUORATE_ATTEMPT: String(run.attempt) };
       interruption.isCommandRunning = ++running > 0;
-      await runCommand(run, guardedCommand(run.lease, argv, options, variables)).finally(() => {
+      await runCommand(run, commandUnder(run.lease, variables)).finally(() => {
         interruption.isCommandRunning = --running > 0;
       });
     };

@@ -132,6 +132,11 @@ function runWhileHeld<T>(
   );
 }
 
+/** Once the default fence has been chosen, `fence: false` is the same as no fence. */
+export function fenceOf({ fence }: FencedOptions): Fence | undefined {
+  return fence || undefined;
+}
+
 export interface WritePorts extends RequestPorts {
   readonly writer: Writer;
   readonly fenced: FencedCalls;
@@ -148,7 +153,7 @@ export function executeFenced(
   options: BoundOptions & FencedOptions,
   hasRevision: boolean = false,
 ): Promise<Executed> {
-  const fence = options.fence || undefined;
+  const fence = fenceOf(options);
   const { signal, timeoutMs, clusterId = fence?.clusterId ?? ports.retrier.clusterId } = options;
   const bound = fence !== undefined || hasRevision ? { signal, timeoutMs, clusterId } : options;
   // V8 gives each object of the form `{ ...given, fence }` its own shape, which slows down all code that reads it.

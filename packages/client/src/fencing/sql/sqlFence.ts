@@ -130,23 +130,31 @@ export function sqlFence(dialect: SqlDialect, options: SqlFenceOptions = {}): Sq
       const operation = { ...checkedOperation(given), table, lockTimeoutMs, idleTimeoutMs, savepoint };
       requireConnection(connection);
       listenForErrors(connection);
-      return exclusively(connection, async () => {
-        for (let tries = 1; ; tries += 1) {
-          let hasClaimed = false;
-          try {
-            return await inTransaction(connection, database, idleTimeoutMs, async () => {
-              await claim(connection, database, operation);
-              hasClaimed = true;
-              return (await work?.()) as never;
-            });
-          } catch (error) {
-            if (hasClaimed || tries === maxClaims || !isDatabaseError(error, deadlock)) throw error;
-          }
-        }
-      });
+      return exclusively(connection, () => runClaimed(connection, database, operation, work)) as never;
     },
     updateRow: (connection, update) => updateRow(connection, dialect, update),
   };
+}
+
+/** Runs `work` in a transaction that has claimed the guard row. Only a deadlock before the work is retried. */
+async function runClaimed(
+  connection: SqlConnection,
+  database: Database,
+  operation: Claim & { readonly idleTimeoutMs: number },
+  work: (() => unknown) | undefined,
+): Promise<unknown> {
+  for (let tries = 1; ; tries += 1) {
+    let hasClaimed = false;
+    try {
+      return await inTransaction(connection, database, operation.idleTimeoutMs, async () => {
+        await claim(connection, database, operation);
+        hasClaimed = true;
+        return work?.();
+      });
+    } catch (error) {
+      if (hasClaimed || tries === maxClaims || !isDatabaseError(error, deadlock)) throw error;
+    }
+  }
 }
 
 async function claim(connection: SqlConnection, database: Database, operation: Claim): Promise<void> {
