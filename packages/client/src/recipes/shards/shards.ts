@@ -12,7 +12,7 @@ import { checkOptions, maxShardsPerWorker } from "../../options.ts";
 import type { SupervisedTask } from "../../supervision/task.ts";
 import { type RecipePorts, requireRecipeName } from "../recipe.ts";
 import { AssignmentStore, assignmentIn, runnersOf, type StoredAssignment } from "./assignment.ts";
-import { ShardWorker, type WorkerOptions } from "./worker.ts";
+import { type Failure, ShardWorker, type WorkerOptions } from "./worker.ts";
 
 /** With these limits, the assignment stays within the store's size limit for one value. */
 const maxShards = 10_000;
@@ -32,18 +32,14 @@ export function createShards(ports: RecipePorts, name: string, options: ShardsOp
   const tasks = new Set<SupervisedTask<string>>();
   let isClosed = false;
 
-  async function serve(worker: Omit<WorkerOptions, "giveUp">): Promise<void> {
+  async function serve(worker: WorkerOptions): Promise<void> {
     const { task, health } = worker;
     const signal = task.stopping;
     const membership = { capacity: maxLeaseCapacity, holder, ttlMs, priority: concurrency, signal };
     const create = async (): Promise<unknown> => initialKeys && store.create(initialKeys, { signal });
     // Create the set once per cluster, so that a worker that joins again does not bring back a deleted set.
     let joinedCluster: string | undefined;
-    let failure: unknown;
-    const giveUp = (error: unknown): void => {
-      failure ??= error;
-      task.interrupt();
-    };
+    let failure: Failure | undefined;
     tasks.add(task);
     const joining = task.repeat(async (recovered) => {
       if (health !== undefined) await task.untilHealthy(health, signal);
@@ -52,10 +48,10 @@ export function createShards(ports: RecipePorts, name: string, options: ShardsOp
       if (joinedCluster !== undefined && joinedCluster !== member.clusterId) await create();
       joinedCluster = member.clusterId;
       recovered();
-      await new ShardWorker(ports, store, member, { ...worker, giveUp }).run();
+      failure = await new ShardWorker(ports, store, member, worker).run();
     });
     await joining.finally(() => tasks.delete(task));
-    if (failure !== undefined) throw failure;
+    if (failure !== undefined) throw failure.error;
     if (!isClosed && !worker.signal?.aborted) ports.supervisor.requireOpen();
   }
 

@@ -31,8 +31,11 @@ export interface WorkerOptions extends ShardRunOptions {
   readonly holder: string;
   readonly ttlMs: number;
   readonly work: (shard: Shard) => unknown;
-  /** Stops the worker for good. */
-  readonly giveUp: (error: unknown) => void;
+}
+
+/** What has stopped a worker for good. */
+export interface Failure {
+  readonly error: unknown;
 }
 
 const failuresBeforeMove = 2;
@@ -57,7 +60,7 @@ export class ShardWorker {
   /** The shards that this worker wants to give away. */
   readonly #moves: Map<string, Move> = new Map();
   readonly #scope: AbortScope;
-  #failure: { readonly error: unknown } | undefined;
+  #failure: Failure | undefined;
   #assignment: StoredAssignment = assignmentIn(undefined);
   #isOldest = false;
   /** Aborts when the set of workers changes or the assignment changes. */
@@ -73,7 +76,7 @@ export class ShardWorker {
   }
 
   /** Runs until the worker is stopped, becomes unhealthy or loses the `workers` lease. Then hands over its shards. */
-  async run(): Promise<void> {
+  async run(): Promise<Failure | undefined> {
     const { signal } = this.#scope;
     this.#meter.count("joined");
     this.#repeat(signal, () => this.#followAssignment(signal));
@@ -91,17 +94,19 @@ export class ShardWorker {
     this.#changed.abort();
     this.#assign(new Set());
     await Promise.all([this.#member[Symbol.asyncDispose](), this.#tasks.settled()]);
-    if (this.#failure !== undefined) throw this.#failure.error;
+    return this.#failure;
+  }
+
+  #fail(error: unknown): void {
+    this.#failure ??= { error };
+    this.#options.task.interrupt();
   }
 
   /** Repeats `step` in the background until `signal` aborts. A permanent error stops the worker. */
   #repeat(signal: AbortSignal, step: () => Promise<void>, key?: string): void {
     this.#tasks
       .run(undefined, () => this.#options.task.repeat(step, signal, key))
-      .catch((error: unknown) => {
-        this.#failure ??= { error };
-        this.#scope.abort();
-      });
+      .catch((error: unknown) => this.#fail(error));
   }
 
   async #followAssignment(signal: AbortSignal): Promise<void> {
@@ -207,7 +212,7 @@ export class ShardWorker {
     const untrack = this.#meter.track("owned");
     try {
       const end = await runLeasedAttempt(this.#ports, lease, options, () => work(this.#shardOf(key, lease)));
-      if (end.kind === "failed" && end.hasReturnedEarly) this.#options.giveUp(end.error);
+      if (end.kind === "failed" && end.hasReturnedEarly) this.#fail(end.error);
     } finally {
       untrack();
       this.#meter.count(lease.status);
