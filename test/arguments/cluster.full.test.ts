@@ -335,6 +335,7 @@ const control: Calls<Q.ScheduleControl> = {
   info: [o],
   history: [o],
   trigger: [o],
+  retry: ["a", o],
   pause: [o],
   resume: [o],
   rewind: [o],

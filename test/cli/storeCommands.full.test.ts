@@ -1,11 +1,11 @@
 /** Tests `quorate watch`, `txn`, `limits` and historical reads against a real cluster. */
 
-import { execFile, spawn, spawnSync } from "node:child_process";
+import { execFile, execFileSync, spawn, spawnSync } from "node:child_process";
 import { systemClock } from "@quorate/base";
-import { type Cluster, connect } from "@quorate/client";
+import { type Cluster, connect, type ScheduleRun } from "@quorate/client";
 import { describe, expect, it } from "vitest";
 import { withPorts } from "../harness/internals.ts";
-import { quorateCommand } from "../harness/real/nodeProcess.ts";
+import { quorateCommand, quorate as runQuorate } from "../harness/real/nodeProcess.ts";
 import { RealCluster } from "../harness/real/realCluster.ts";
 import { until } from "../harness/real/waiting.ts";
 
@@ -103,6 +103,35 @@ describe("the store's commands", () => {
     expect((await quorate(cluster, ["schedule", "rewind"])).code).toBe(2);
     expect((await quorate(cluster, ["schedule", "rewind", "--all"])).stdout).toBe("2\n");
     await until("all run again", () => ran.size === 3);
+  });
+
+  it("retry a run with the command of its alarm, and backfill an occurrence", async () => {
+    await using cluster = await RealCluster.start({ size: 1 });
+    const client = await cluster.client();
+    const name = "-it's $HOME `id`";
+    const job = async (run: ScheduleRun): Promise<unknown> =>
+      (await run.lastCheckpoint()) ?? run.checkpoint("half").then(() => Promise.reject(new Error("no")));
+    const schedule = client.schedule(name, "0 0 29 2 *", job, { onError() {} });
+    const { id } = await schedule.trigger({ wait: true });
+    const suggested = await until(
+      "the alarm is raised",
+      async () => /\(quorate (schedule retry .*)\)\./.exec((await quorate(cluster, ["status"])).stdout)?.[1],
+    );
+    const words = execFileSync("sh", ["-c", `printf '%s\\n' ${suggested}`], { encoding: "utf8" })
+      .trimEnd()
+      .split("\n");
+    const run = (action: string, flags: readonly string[], ...rest: readonly string[]) =>
+      runQuorate("schedule", action, "--endpoints", cluster.endpoints.join(), ...flags, ...rest);
+    expect((await run("retry", ["--wait=1m"], ...words.slice(2))).stdout).toMatch(/completed.*"half"/);
+    expect(await run("retry", [], "--", name, id)).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining("already completed"),
+    });
+    expect((await run("retry", [], "--", name, "other")).code).toBe(5);
+    expect((await run("trigger", ["--at=2024-02-28T00:00Z"], "--", name)).code).toBe(2);
+    expect((await run("trigger", ["--at=2024-02-29T00:00Z"], "--", name)).stdout).toBe(
+      `${name}@2024-02-29T00:00:00.000Z\n`,
+    );
   });
 
   it("write keys with a TTL, and inspect and redrive queues", async () => {

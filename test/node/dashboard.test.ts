@@ -164,6 +164,38 @@ it("a failing schedule raises an alarm until a run completes, and its history is
   await alarms().toEqual([]);
 });
 
+it("a failed run can be retried by its writers, and its alarm ends then", async () => {
+  const { cluster, base, get, alarms } = await start({ ui: true, secret: "a-secret-that-is-long-enough" });
+  let job: () => void = fail;
+  const schedule = cluster.schedule("s", yearly, () => job(), { onError() {} });
+  const { id } = await schedule.trigger({ wait: true });
+  await alarms().toEqual([expect.stringContaining(`(quorate schedule retry s '${id}'). Error: no database`)]);
+  job = () => {};
+  for (const [access, status] of [
+    ["read", 403],
+    ["write", 200],
+  ] as const) {
+    await cluster.roles.add(access, { [access]: ["s"] });
+    const token = await cluster.users.add(access, { roles: [access] });
+    const { rows } = await get<Page<RunRow>>("runs?prefix=s%23", token);
+    expect(rows).toMatchObject([{ id, mayRetry: access === "write" }]);
+    const headers = { "x-requested-with": "quorate", authorization: `Bearer ${token}` };
+    const url = `${base}/ui/api/schedule?name=s&action=retry&run=${id}`;
+    expect((await fetch(url, { method: "POST", headers })).status).toBe(status);
+  }
+  await alarms().toEqual([]);
+});
+
+it("an alarm names no command for an id that no runner has written", async () => {
+  const { cluster, alarms } = await start();
+  const schedule = cluster.schedule("s", yearly, fail, { onError() {} });
+  const record = await schedule.trigger({ wait: true });
+  await schedule.close();
+  const state = propertiesOf((await cluster.kv.get("quorate/schedule/s"))?.value);
+  await cluster.kv.put("quorate/schedule/s", { ...state, lastRun: { ...record, id: "s@private" } } as never);
+  await alarms().toEqual(['The schedule "s" failed in its last run. Error: no database']);
+});
+
 it("shows an alarm only to its readers and to monitors, and its error only to its readers", async () => {
   const { cluster, get, alarms } = await start({ ui: true, secret: "a-secret-that-is-long-enough" });
   for (const name of ["app/q", "other/q"]) {

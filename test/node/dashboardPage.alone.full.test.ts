@@ -158,7 +158,7 @@ it("shows schedules, shards, groups, queues and sessions", async () => {
   await shows(card("Sessions"), /cron-1|worker-1/);
 });
 
-it("a failing job raises an alarm that leads to its error, and can be run, cancelled and paused", async () => {
+it("a failing job raises an alarm that leads to its error, and can be run, cancelled, paused and retried", async () => {
   await using cluster = client();
   let job = (_run: ScheduleRun): unknown =>
     Promise.reject(new Error(`Cannot reach the ledger: ${screenshots ? "connect ECONNREFUSED" : html}`));
@@ -171,7 +171,7 @@ it("a failing job raises an alarm that leads to its error, and can be run, cance
   );
   const { name } = schedule;
   await open();
-  await schedule.trigger({ wait: true });
+  const { id } = await schedule.trigger({ wait: true });
   await shows(page.locator(".alarms"), "Cannot reach the ledger");
   await shows(page.locator(".top .bad"), /Alarms: [1-9]/);
   await page.getByRole("link", { name: `The schedule "${name}" failed in its last run.` }).click();
@@ -194,8 +194,9 @@ it("a failing job raises an alarm that leads to its error, and can be run, cance
   await button(`Pause: ${name}`).waitFor();
 
   job = () => {};
-  await confirm(button(`Run now: ${name}`));
+  await confirm(button(`Retry: ${id}`));
   await shows(card("History"), "completed");
+  expect(await button(`Retry: ${id}`).count()).toBe(0);
   await expect.poll(() => page.locator(".alarms").textContent(), polling).not.toContain(name);
 });
 

@@ -1,5 +1,22 @@
-/** The shape of a row in the table of commands. */
+/** The shape of a row in the table of commands, and the parts that many rows share. */
 import { type Flags, type OptionName, optionTable } from "./optionTable.ts";
+
+export const inheritedCredential: string =
+  "CMD inherits the environment, including a credential such as QUORATE_TOKEN or QUORATE_SECRET.\n" +
+  "To withhold it, unset those variables, use --token-file, and run CMD as a user who cannot read that file.";
+
+export const connection: readonly OptionName[] = [
+  "endpoints",
+  "timeout",
+  "json",
+  "token-file",
+  "secret-file",
+  "tls-ca",
+  "tls-cert",
+  "tls-key",
+];
+
+export const writing: readonly OptionName[] = ["no-fence", ...connection];
 
 export interface CommandSpec {
   /** The name and arguments, in commander's syntax. */

@@ -1,32 +1,16 @@
 /** Command definitions for parsing, help and completion. */
-import type { CommandSpec } from "./commandSpec.ts";
+import { type CommandSpec, connection, inheritedCredential, writing } from "./commandSpec.ts";
 import type { OptionName } from "./optionTable.ts";
+import { scheduleCommand } from "./scheduleTable.ts";
 
 const source = ["source-ca", "source-cert", "source-key", "source-user", "source-password-file"] as const;
 
-const inheritedCredential =
-  "CMD inherits the environment, including a credential such as QUORATE_TOKEN or QUORATE_SECRET.\n" +
-  "To withhold it, unset those variables, use --token-file, and run CMD as a user who cannot read that file.";
-
-const connection: readonly OptionName[] = [
-  "endpoints",
-  "timeout",
-  "json",
-  "token-file",
-  "secret-file",
-  "tls-ca",
-  "tls-cert",
-  "tls-key",
-];
-
-const writing: readonly OptionName[] = ["no-fence", ...connection];
 const issuing: readonly OptionName[] = ["certs-dir", "days", "json"];
 
 const conditionFailed = "the condition did not hold";
 const unknownWrite = "the cluster is unavailable or the command timed out; the write may have taken effect";
 const newerData = "the data needs a newer release";
 const storageFault = `a write or sync failed, data is lost, or ${newerData}`;
-const noSchedule = { 5: "the schedule does not exist" };
 const notHeld = { 5: "the lease is not held" };
 
 export const commandTable: readonly CommandSpec[] = [
@@ -464,93 +448,7 @@ export const commandTable: readonly CommandSpec[] = [
       "CMD receives SIGKILL at the lease's deadline.\n" +
       inheritedCredential,
   },
-  {
-    usage: "schedule",
-    about: "Run a command on a cron schedule, or inspect schedules",
-    notes: "To run a command, use quorate schedule run NAME CRON -- CMD.",
-    subcommands: [
-      {
-        usage: "run <NAME> <CRON> <CMD...>",
-        about: "Run a command on one replica at each occurrence",
-        options: [
-          "time-zone",
-          "missed",
-          "overlap",
-          "max-attempts",
-          "retry-delay",
-          "run-timeout",
-          "history-limit",
-          "ttl",
-          ...connection,
-        ],
-        example: "backup @daily -- ./backup",
-        notes:
-          'Quote CRON, as in "0 3 * * *" or "@every 45s". CMD receives QUORATE_RUN_ID, QUORATE_ATTEMPT and QUORATE_TERM.\n' +
-          "If a replica dies during a run, another replica runs CMD again.\n" +
-          "The effects of CMD must therefore be fenced or idempotent.\n" +
-          inheritedCredential,
-      },
-      {
-        usage: "list [PREFIX]",
-        about: "List schedules",
-        options: ["limit", ...connection],
-        example: "--json",
-      },
-      {
-        usage: "show <NAME>",
-        about: "Show a schedule and its latest results",
-        exitCodes: noSchedule,
-        options: ["limit", ...connection],
-        example: "backup",
-        optionDescriptions: { limit: "number of results, 1 to 10000 (default: 20)" },
-      },
-      {
-        usage: "trigger <NAME>",
-        about: "Request an extra run and print its ID",
-        exitCodes: noSchedule,
-        options: ["wait", ...writing],
-        example: "backup --wait 10m",
-        optionDescriptions: { wait: "wait this long for the result; exit with 1 unless the run completes" },
-      },
-      {
-        usage: "cancel <NAME> <RUN>",
-        about: "Cancel an active or requested run",
-        exitCodes: { 5: "the schedule or the run does not exist" },
-        options: writing,
-        example: "backup backup@manual-42",
-      },
-      {
-        usage: "pause <NAME>",
-        about: "Skip all occurrences until the schedule is resumed",
-        exitCodes: noSchedule,
-        options: writing,
-        example: "backup",
-      },
-      {
-        usage: "resume <NAME>",
-        about: "Resume a paused schedule",
-        exitCodes: noSchedule,
-        options: writing,
-        example: "backup",
-      },
-      {
-        usage: "rewind [NAME]",
-        about: "Continue from the present after a clock was ahead",
-        exitCodes: noSchedule,
-        options: ["all", ...writing],
-        optionDescriptions: { all: "rewind every schedule that is ahead, and print their number" },
-        example: "backup",
-        notes: "Keeps the history. An occurrence that has run early runs again when it is due.",
-      },
-      {
-        usage: "remove <NAME>",
-        about: "Delete a schedule, and stop its replicas",
-        exitCodes: noSchedule,
-        options: writing,
-        example: "backup",
-      },
-    ],
-  },
+  scheduleCommand,
   {
     usage: "group",
     about: "Inspect service groups",

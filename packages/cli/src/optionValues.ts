@@ -60,6 +60,22 @@ export function durationOption(
   );
 }
 
+/** Parses an ISO 8601 date and time, or a local time of day. A time of day means its most recent occurrence. */
+export function timeOption(options: ParsedOptions, name: OptionName): number | undefined {
+  const text = textOption(options, name);
+  if (text === undefined) return undefined;
+  const nowMs = Date.now();
+  if (/^([01]?\d|2[0-3])(:[0-5]\d){1,2}$/.test(text)) {
+    const [hours = 0, minutes = 0, seconds = 0] = text.split(":").map(Number);
+    const date = new Date(nowMs);
+    if (date.setHours(hours, minutes, seconds, 0) > nowMs) date.setDate(date.getDate() - 1);
+    return date.setHours(hours, minutes, seconds, 0);
+  }
+  const timeMs = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d/.test(text) ? Date.parse(text) : Number.NaN;
+  if (!Number.isNaN(timeMs)) return timeMs;
+  throw new UsageError(`Invalid --${name} "${text}". Expected a time such as 03:00 or 2030-01-31T03:00Z.`);
+}
+
 /** Validates an address and removes any trailing slash. `source` names the option in errors. */
 export function checkAddress(text: string, source: string): string {
   let url: URL | undefined;

@@ -157,6 +157,7 @@ export type {
 } from "./api/recipes.ts";
 export type {
   ActiveRun,
+  RetryOptions,
   RunProgress,
   RunRecord,
   RunStatus,

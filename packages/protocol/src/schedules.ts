@@ -32,6 +32,8 @@ export interface ActiveRun extends RunProgress {
 export interface StoredRun extends ActiveRun {
   /** What `ScheduleState.crashesInRow` becomes if the running attempt crashes. */
   readonly crashesIfHit: number;
+  /** True if `retry()` or a backfill has started the run. */
+  readonly isRetry?: boolean;
 }
 
 /** The result of an occurrence. */
@@ -50,6 +52,14 @@ export interface RunRecord extends RunProgress {
   readonly reason?: string;
   /** For `missed` and `skipped`: the record covers all occurrences from `scheduledMs` through this time. */
   readonly throughMs?: number;
+  /** For `failed` and `cancelled`: whether the run has saved a checkpoint. Undefined if the runner did not keep it. */
+  readonly hasCheckpoint?: boolean;
+}
+
+/** A failed run that no retry has completed. */
+export interface FailedRun extends Pick<RunRecord, "id" | "scheduledMs" | "hasCheckpoint"> {
+  /** The sequence number of its record, or null once a retry has started. */
+  readonly record: number | null;
 }
 
 export interface ScheduleInfo {
@@ -68,7 +78,7 @@ export interface ScheduleInfo {
   readonly lastCompletedMs: number | null;
   /** The latest run that completed or failed. */
   readonly lastRun: RunRecord | null;
-  /** The number of runs that have failed since a run last completed. */
+  /** The number of runs that have failed since a run last completed. A retry counts only for its own run. */
   readonly consecutiveFailures: number;
   readonly active: readonly ActiveRun[];
   /** The number of history records ever written, by status. */
@@ -91,7 +101,9 @@ export interface ScheduleState extends Omit<ScheduleInfo, "name" | "runner" | "s
   readonly active: readonly StoredRun[];
   /** Decides how long the next attempt of any run waits. */
   readonly crashesInRow: number;
-  /** The sequence number of the oldest record in the history. */
+  /** The latest failed runs, oldest first. Their records stay in the history, so that they can be retried. */
+  readonly failedRuns?: readonly FailedRun[];
+  /** The sequence number of the oldest record in the history, apart from those of `failedRuns`. */
   readonly firstRecord: number;
   /** The sequence number that the next record will get. */
   readonly nextRecord: number;
@@ -108,12 +120,26 @@ export function historyPrefix(name: string): string {
   return recipeKey("run", name, "");
 }
 
+export function recordKey(name: string, number: number): string {
+  return historyPrefix(name) + String(number).padStart(16, "0");
+}
+
 /**
  * Returns the key of a request or a checkpoint. These keys have a different prefix from `scheduleKey`, so that listing
  * the schedules does not read them.
  */
 export function controlKey(name: string, part: string): string {
   return recipeKey("control", name, part);
+}
+
+/** The checkpoint of a run that is active, or whose retry was requested. */
+export function checkpointKey(name: string, id: string): string {
+  return controlKey(name, `checkpoint/${id}`);
+}
+
+/** The checkpoint of a run that has ended. It has the number of the run's record, and is deleted with that record. */
+export function keptCheckpointKey(name: string, number: number): string {
+  return controlKey(name, `kept/${number}`);
 }
 
 /** The prefix of the keys with which any client sends requests to the runner. */
@@ -143,7 +169,15 @@ export function triggerKey(name: string): string {
 
 export const cancelledTrigger = "cancelled";
 
-/** This key exists while an active run is being cancelled. */
+/**
+ * This key exists while a retry or a backfill has not started. Its value is the run's `scheduledMs`. It sorts after the
+ * other requests, so that the first page of a list has those.
+ */
+export function retryKey(name: string, id: string): string {
+  return `${requestPrefix(name)}waiting/${id}`;
+}
+
+/** This key exists while an active run or a requested retry is being cancelled. */
 export function cancelKey(name: string, id: string): string {
   return `${requestPrefix(name)}cancel/${id}`;
 }
@@ -167,13 +201,22 @@ export function isSameExpression(one: Expression, other: Expression): boolean {
 /** The range of `Date`, less a margin for the offset of a time zone. */
 const maxDateMs = 8.6e15;
 
+export function isStoredNumber(value: unknown): boolean {
+  return Number.isFinite(value) && Math.abs(value as number) <= maxDateMs;
+}
+
 /** Validates a stored value, because any client with write access can overwrite a schedule's key. */
 export function isScheduleState(value: unknown): value is ScheduleState {
   const state = (value ?? {}) as ScheduleState;
-  const { active, lastRun, totals } = state;
-  if (!Array.isArray(active)) return false;
+  const { active, lastRun, totals, failedRuns = [] } = state;
+  if (!Array.isArray(active) || !Array.isArray(failedRuns)) return false;
   const runs = lastRun === null ? active : [...active, lastRun];
-  const texts = [state.cron, state.timeZone, lastRun?.error ?? "", ...runs.map((run) => run?.id)];
+  const texts = [
+    state.cron,
+    state.timeZone,
+    lastRun?.error ?? "",
+    ...[...runs, ...failedRuns].map((run) => run?.id),
+  ];
   const numbers = [
     state.cursorMs,
     state.firstRecord,
@@ -183,10 +226,8 @@ export function isScheduleState(value: unknown): value is ScheduleState {
     ...[state.nextMs, state.lastCompletedMs, lastRun?.finishedMs ?? null].filter((timeMs) => timeMs !== null),
     ...runs.flatMap((run) => [run?.scheduledMs, run?.startedMs, run?.attempts, run?.failures, run?.crashes]),
     ...active.flatMap((run) => [run?.crashesIfHit, run?.retryAtMs ?? 0]),
+    ...failedRuns.flatMap((run) => [run?.scheduledMs, run?.record ?? 0]),
     ...runStatuses.map((status) => totals?.[status]),
   ];
-  return (
-    texts.every((text) => typeof text === "string") &&
-    numbers.every((number) => Number.isFinite(number) && Math.abs(number) <= maxDateMs)
-  );
+  return texts.every((text) => typeof text === "string") && numbers.every(isStoredNumber);
 }

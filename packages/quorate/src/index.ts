@@ -144,6 +144,7 @@ export {
   type RequestMetrics,
   type RequestOptions,
   type RequestTrace,
+  type RetryOptions,
   type RoleInfo,
   type RunProgress,
   type RunRecord,

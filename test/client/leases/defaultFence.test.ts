@@ -91,8 +91,8 @@ test("every kind of write is refused, unless it has fence: false", async (_, a, 
   const schedule = a.schedule("s");
   const shards = a.shards("s");
   const barrier = a.barrier("b");
-  admin.schedule("s", "@yearly", () => {});
-  await admin.schedule("s").info();
+  const fail = () => Promise.reject(new Error("no"));
+  const failed = await admin.schedule("s", "@yearly", fail, quiet).trigger({ wait: true });
   const writes: ((options: { fence?: false }) => Promise<unknown>)[] = [
     (options) => a.kv.put("k", 1, options),
     (options) => a.namespace("n/").kv.put("k", 1, options),
@@ -110,6 +110,8 @@ test("every kind of write is refused, unless it has fence: false", async (_, a, 
     (options) => queue.redrive(options),
     (options) => queue.purge("ready", options),
     (options) => schedule.trigger(options),
+    (options) => schedule.trigger({ ...options, scheduledMs: Date.UTC(2000, 0) }),
+    (options) => schedule.retry(failed.id, options),
     (options) => schedule.pause(options),
     (options) => schedule.resume(options),
     (options) => schedule.rewind(options),

@@ -59,6 +59,7 @@ const recipes: Record<string, (cluster: Cluster, name: string) => Promise<unknow
   async schedule(cluster, name) {
     const schedule = cluster.schedule(name, "* * * * * *", (run) => run.checkpoint(1), { onError() {} });
     await schedule.trigger({ wait: true }).finally(() => schedule.close());
+    await schedule.retry((await schedule.history())[0]!.id, { force: true });
     await schedule.pause();
     await schedule.cancel("manual-1");
     await schedule.history();

@@ -1,7 +1,7 @@
 import { showTime } from "@quorate/base";
 import type { Cluster, LeaseCandidate, LeaseGrant, LeaseInfo, SessionInfo } from "@quorate/client";
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
-import { durationOption, integerOption, textOption } from "../optionValues.ts";
+import { durationOption, integerOption, textOption, timeOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 import { noteLimit, textTable } from "../textTable.ts";
 import { connectionOptions, withCluster } from "./connection.ts";
@@ -9,7 +9,7 @@ import { withBase64 } from "./values.ts";
 
 export async function runLease(positionals: readonly string[], options: ParsedOptions): Promise<number> {
   const [action, name = ""] = positionals;
-  const atMs = typeof options.at === "string" ? parseTime(options.at, Date.now()) : undefined;
+  const atMs = timeOption(options, "at");
   return withCluster(connectionOptions(options), (cluster) => {
     if (action === "request-handover") return requestHandover(cluster, name);
     if (atMs !== undefined) return showHoldersAt(cluster, name, atMs, options);
@@ -78,19 +78,6 @@ async function showHoldersAt(
   const lines = options.json ? [JSON.stringify({ name, history })] : historyLines(history);
   process.stdout.write(`${lines.join("\n")}\n`);
   return exitCodes.done;
-}
-
-/** Parses an ISO 8601 date and time, or a local time of day. A time of day means its most recent occurrence. */
-function parseTime(text: string, nowMs: number): number {
-  if (/^([01]?\d|2[0-3])(:[0-5]\d){1,2}$/.test(text)) {
-    const [hours = 0, minutes = 0, seconds = 0] = text.split(":").map(Number);
-    const date = new Date(nowMs);
-    if (date.setHours(hours, minutes, seconds, 0) > nowMs) date.setDate(date.getDate() - 1);
-    return date.setHours(hours, minutes, seconds, 0);
-  }
-  const timeMs = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d/.test(text) ? Date.parse(text) : Number.NaN;
-  if (!Number.isNaN(timeMs)) return timeMs;
-  throw new UsageError(`Invalid --at "${text}". Expected a time such as 03:00 or 2030-01-31T03:00Z.`);
 }
 
 async function list(cluster: Cluster, prefix: string, options: ParsedOptions): Promise<number> {

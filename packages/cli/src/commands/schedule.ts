@@ -15,7 +15,7 @@ import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
 import { runGuarded } from "../lease/guardedChild.ts";
 import { forwardedSignals } from "../lease/interruption.ts";
 import type { GuardedCommand } from "../lease/watchdogProtocol.ts";
-import { durationOption, integerOption, textOption } from "../optionValues.ts";
+import { durationOption, integerOption, textOption, timeOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 import { noteLimit, printRows } from "../textTable.ts";
 import { connectionOptions, withFencedCluster } from "./connection.ts";
@@ -26,6 +26,10 @@ export async function runSchedule(positionals: readonly string[], options: Parse
   if (action === "run") return runReplica(name, argument, argv, options);
   const limit = integerOption(options, "limit", { from: 1, to: 10_000 }) ?? (action === "show" ? 20 : 1_000);
   const waitMs = durationOption(options, "wait");
+  const scheduledMs = timeOption(options, "at");
+  if (action === "trigger" && options.force && scheduledMs === undefined) {
+    throw new UsageError("--force requires --at.");
+  }
   if (action === "rewind" && (name === "") !== (options.all === true)) {
     throw new UsageError("Specify either NAME, or --all to rewind every schedule that is ahead.");
   }
@@ -43,7 +47,13 @@ export async function runSchedule(positionals: readonly string[], options: Parse
       const info = (await schedule.info()) ?? notFound(name);
       if (action === "show") return show(schedule, info, limit, options);
       if (action === "pause" || action === "resume" || action === "rewind") return schedule[action]();
-      return action === "cancel" ? cancel(schedule, argument) : trigger(schedule, waitMs, options);
+      if (action === "cancel") return cancel(schedule, argument);
+      const request = { wait: waitMs !== undefined, timeoutMs: waitMs, force: options.force === true };
+      const run =
+        action === "retry"
+          ? schedule.retry(argument, request)
+          : schedule.trigger({ ...request, scheduledMs });
+      return printRun(await run, options);
     },
     { session: true },
   );
@@ -65,15 +75,14 @@ async function rewindAll(cluster: Cluster, options: ParsedOptions): Promise<void
   process.stdout.write(`${options.json ? JSON.stringify({ rewound }) : rewound}\n`);
 }
 
-async function trigger(schedule: ScheduleControl, waitMs: number | undefined, options: ParsedOptions) {
-  if (waitMs === undefined) {
-    const id = await schedule.trigger();
-    return void process.stdout.write(`${options.json ? JSON.stringify({ id }) : id}\n`);
+function printRun(run: string | RunRecord, options: ParsedOptions): void {
+  if (typeof run === "string") {
+    process.stdout.write(`${options.json ? JSON.stringify({ id: run }) : run}\n`);
+    return;
   }
-  const record = await schedule.trigger({ wait: true, timeoutMs: waitMs });
-  printRows([record], recordColumns, options);
-  if (record.status !== "completed") {
-    throw new CommandFailure(exitCodes.failed, `Run ${record.id} has the status ${record.status}.`);
+  printRows([run], recordColumns, options);
+  if (run.status !== "completed") {
+    throw new CommandFailure(exitCodes.failed, `Run ${run.id} has the status ${run.status}.`);
   }
 }
 

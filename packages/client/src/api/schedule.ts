@@ -25,7 +25,7 @@ export interface ScheduleOptions extends JobOptions, WorkOptions, Pick<LeaseOpti
    * to 16 runs at a time.
    */
   readonly overlap?: "wait" | "skip" | "cancel" | "allow";
-  /** The number of history records to keep, from 1 to 10,000. Default: 10. */
+  /** The number of history records to keep, from 1 to 10,000. Up to ten failed runs stay longer. Default: 10. */
   readonly historyLimit?: number;
   /**
    * Receives the error of each failed attempt, and whatever keeps the schedule from working. `run` is undefined unless
@@ -46,8 +46,8 @@ export type ScheduleJob = (run: ScheduleRun) => unknown;
 export interface ScheduleRun {
   /**
    * `NAME@TIME`, as in `billing@2027-01-04T03:00:00.000Z`, or `NAME@manual-N` for a run requested with `trigger()`.
-   * The name includes the prefix of a namespace. The id is the same in every attempt, and no other run of the cluster
-   * has it, so it can serve as an idempotency key.
+   * The name includes the prefix of a namespace. The id is the same in every attempt and retry, and no other run of the
+   * cluster has it, so it can serve as an idempotency key.
    */
   readonly id: string;
   /** The scheduled time in ms since 1970. */
@@ -65,7 +65,7 @@ export interface ScheduleRun {
   readonly signal: AbortSignal;
   /** Throws `LeaseLostError` or `ABORTED` if the job must stop. Call it before each side effect. */
   check(): void;
-  /** Saves up to 64 KiB for later attempts of this occurrence. The write is fenced. */
+  /** Saves up to 64 KiB for later attempts and retries of this run. The write is fenced. */
   checkpoint(data: Value, options?: RequestOptions): Promise<void>;
   /** Returns the last checkpoint of this occurrence, or undefined if there is none. */
   lastCheckpoint(options?: RequestOptions): Promise<unknown>;
@@ -78,9 +78,16 @@ export interface ScheduleListOptions extends RequestOptions {
   readonly limit?: number | undefined;
 }
 
-export interface TriggerOptions extends FencedOptions {
+export interface RetryOptions extends FencedOptions {
   /** Waits for the run to end. `timeoutMs` then includes the wait, and has no default. Default: false. */
   readonly wait?: boolean;
+  /** Runs the job even if it may repeat work, because the run has completed or has lost its data. Default: false. */
+  readonly force?: boolean;
+}
+
+export interface TriggerOptions extends RetryOptions {
+  /** The time of a past occurrence, in ms since 1970. That occurrence runs under its own id. Default: an extra run. */
+  readonly scheduledMs?: number | undefined;
 }
 
 /** Inspects and controls a schedule from any client. */
@@ -95,12 +102,29 @@ export interface ScheduleControl {
   history(options?: LimitOptions): Promise<readonly RunRecord[]>;
   /**
    * Requests an extra run and returns its id without waiting for the run. Further requests return the same id until the
-   * run starts. Rejects with `NOT_FOUND` if the schedule does not exist.
+   * run starts. Rejects with `NOT_FOUND` if the schedule does not exist. An extra run has a new id and no checkpoint,
+   * so use `retry()` after a failure.
+   *
+   * With `scheduledMs`, the call is like `retry()` for that occurrence, which may also be older than the schedule. It
+   * rejects with `INVALID_ARGUMENT` if the time is no occurrence, and with `INVALID_STATE` if the occurrence is still
+   * to come or may have run.
    */
   trigger(options?: TriggerOptions & { readonly wait?: false }): Promise<string>;
   /** Requests an extra run and returns its record. Does not reject if the run fails, so check `status`. */
   trigger(options: TriggerOptions & { readonly wait: true }): Promise<RunRecord>;
   trigger(options: TriggerOptions): Promise<string | RunRecord>;
+  /**
+   * Continues a failed, cancelled, missed or skipped run with its id, its scheduled time and its checkpoint. The run
+   * gets `maxAttempts` new attempts. Returns the id without waiting for the run. Rejects with:
+   *
+   * - `IN_USE` if the run is active or already requested
+   * - `INVALID_STATE` if it has completed, or its checkpoint is gone
+   * - `NOT_FOUND` if it is not in the history
+   */
+  retry(runId: string, options?: RetryOptions & { readonly wait?: false }): Promise<string>;
+  /** Continues a run and returns its new record. Does not reject if the run fails again, so check `status`. */
+  retry(runId: string, options: RetryOptions & { readonly wait: true }): Promise<RunRecord>;
+  retry(runId: string, options: RetryOptions): Promise<string | RunRecord>;
   /**
    * Skips all occurrences until `resume()`. Active runs continue, and `trigger()` still works. Idempotent. Rejects with
    * `NOT_FOUND` if the schedule does not exist.
@@ -117,7 +141,7 @@ export interface ScheduleControl {
   rewind(options?: FencedOptions): Promise<void>;
   /**
    * Asks the runner to cancel an active or requested run, and returns false if there is no such run. The run's signal
-   * aborts, and the run is not retried. It is recorded as cancelled, even if the job still returns.
+   * aborts, and the run gets no further attempt. It is recorded as cancelled, even if the job still returns.
    * `run.lease` stays valid, because it belongs to the runner.
    */
   cancel(runId: string, options?: FencedOptions): Promise<boolean>;

@@ -121,8 +121,10 @@ export class Dashboard {
     const { query, signal } = request;
     return this.#act(request, guard, (cluster) => {
       const schedule = cluster.schedule(query.get("name") ?? "");
-      const action = chosen(query, ["trigger", "pause", "resume", "cancel"]);
-      if (action === "cancel") return schedule.cancel(query.get("run") ?? "", { signal });
+      const action = chosen(query, ["trigger", "pause", "resume", "cancel", "retry"]);
+      const run = query.get("run") ?? "";
+      if (action === "cancel") return schedule.cancel(run, { signal });
+      if (action === "retry") return schedule.retry(run, { signal });
       return action === "trigger" ? schedule.trigger({ signal }) : schedule[action]({ signal });
     });
   }

@@ -81,6 +81,7 @@ interface Item<Row> {
 const previewBytes = 160;
 const detailBytes = 16_384;
 const maxErrorLength = 1_024;
+const maxRunIdLength = 300;
 const maxCandidates = 16;
 const maxMembers = 64;
 /** An assignment can be large, so only this many bytes are read. */
@@ -226,21 +227,24 @@ export const runsView: View<RunRow> = {
   root: recipeKey("run", ""),
   pageSize: 25,
   isDescending: true,
-  first(store, range) {
+  first(store, range, request) {
     const pair = firstPair(store, range, true);
-    return pair && { next: pair.key, row: () => runRow(pair.key, parseJson(pair.value, detailBytes)) };
+    if (pair === undefined) return undefined;
+    const { key, value } = pair;
+    return { next: key, row: () => runRow(key, parseJson(value, detailBytes), request.mayWrite(key)) };
   },
 };
 
 /** Checks every field, because any client with write access can overwrite a record. */
-function runRow(key: string, record: unknown): RunRow | undefined {
+function runRow(key: string, record: unknown, isWritable = false): RunRow | undefined {
   if (!isRecord(record)) return undefined;
   const { id, status, startedMs, finishedMs, attempts, holder, error, reason } = record;
   if (typeof id !== "string" || typeof status !== "string") return undefined;
   return {
     key,
-    id: textOf(id),
+    id: textOf(id, maxRunIdLength),
     status: textOf(status),
+    mayRetry: isWritable && ["failed", "cancelled", "missed"].includes(status),
     startedMs: countOf(startedMs),
     finishedMs: countOf(finishedMs) || undefined,
     attempts: countOf(attempts),

@@ -3,7 +3,7 @@
  * The node looks for alarms only while one of them asks.
  */
 
-import { type Clock, type Steps, showTime } from "@quorate/base";
+import { type Clock, quotedForShell, type Steps, showTime } from "@quorate/base";
 import { describeWait, type Metric } from "@quorate/client/internal";
 import type { Guard, MachineHost } from "@quorate/kv";
 import { listPairs, peekMessages, type StoreState } from "@quorate/kv/machine";
@@ -16,6 +16,7 @@ import {
   mayRead,
   type ResponseBody,
   recipeKey,
+  type ScheduleState,
   scheduleKey,
   textOfByteString,
   waitIn,
@@ -28,7 +29,7 @@ export interface Alarm {
   readonly kind: "schedule" | "queue" | "lead" | "shards";
   readonly name: string;
   readonly problem: "failing" | "overdue" | "ahead" | "deadLetters" | "backlog" | "waiting";
-  /** Contains no data of the job except its name, so the `monitor` role may read it. */
+  /** Contains no data of the job except its name and the id of a run, so the `monitor` role may read it. */
   readonly message: string;
   /** Requires read permission for the job. */
   readonly error?: string | undefined;
@@ -50,6 +51,7 @@ interface Source {
 export const queueRoot: ByteString = recipeKey("queue", "");
 const shardLease = new RegExp(`^${recipeKey("shards", "([^#]*)", "shard/(.*)")}$`, "s");
 const scheduleOrQueue = new RegExp(`^${recipeKey("(schedule|queue)", "([^#]*)")}#?$`, "s");
+const runIdSuffix = /^@(manual-\d{1,16}|[\dT:.-]{23}Z)$/;
 const overdueMs = 60_000;
 /** The age of a ready message that raises an alarm. Without workers, `overdueMs` applies. */
 const backlogMs = 900_000;
@@ -79,7 +81,10 @@ export function scheduleAlarms(
   const failures = state.consecutiveFailures;
   if (failures > 0) {
     const text = failures === 1 ? "failed in its last run" : `failed in its last ${failures} runs`;
-    alarms.push({ ...alarm("failing", text), error: textOf(state.lastRun?.error, 500) });
+    alarms.push({
+      ...alarm("failing", text + retryAdvice(name, state)),
+      error: textOf(state.lastRun?.error, 500),
+    });
   }
   if (isAhead(state, nowMs)) {
     const text =
@@ -99,6 +104,14 @@ export function scheduleAlarms(
     alarms.push(alarm("overdue", "has no runner"));
   }
   return alarms;
+}
+
+/** Names a run only if a runner could have written its id, because any client with write access can write the state. */
+function retryAdvice(name: string, { lastRun, failedRuns }: ScheduleState): string {
+  const id = (lastRun?.status === "failed" ? lastRun : failedRuns?.at(-1))?.id ?? "";
+  if (!id.startsWith(name) || !runIdSuffix.test(id.slice(name.length))) return "";
+  const words = `${name.startsWith("-") ? "-- " : ""}${quotedForShell(name)} ${quotedForShell(id)}`;
+  return `. A trigger would start over under a new id, so continue the run instead (quorate schedule retry ${words})`;
 }
 
 function firstKey({ store }: MachineHost, from: ByteString): ByteString | undefined {

@@ -7,9 +7,12 @@ import {
   expressionKey,
   isAhead,
   isSameExpression,
+  isStoredNumber,
   pauseKey,
   requestPrefix,
+  retryKey,
   rewindKey,
+  type StoredRun,
   triggerKey,
 } from "@quorate/protocol";
 import type { RunProgress } from "../../api/schedule.ts";
@@ -94,6 +97,8 @@ class Runner {
   #requests: Requests;
   /** The latest trigger. `#requests` may still contain it after it was handled. */
   #trigger: { readonly id: string; readonly seenMs: number; isHandled: boolean } | undefined;
+  /** Since when the next retry has waited for its turn. */
+  #retrySeenMs: number | undefined;
   readonly #startRevision: number;
   /** The runs that have kept another run from starting. */
   #blocking = "";
@@ -203,6 +208,8 @@ class Runner {
         return this.#handleTrigger(this.#start(run, true));
       }
     }
+    const retrying = this.#startRetry(hasRoom, nowMs, dueMs);
+    if (retrying !== undefined) return retrying;
     if (nowMs < dueMs) return this.#sleep(Math.min(dueMs - nowMs, hasProblem ? recheckMs : maxSleepMs));
     const run = newRun(scheduledRunId(plan.name, dueMs), dueMs, nowMs);
     const lastDue = (untilMs: number): number => lastUntil(writer.nextAfter, dueMs, untilMs);
@@ -267,14 +274,49 @@ class Runner {
     return this.#trigger.isHandled ? undefined : this.#trigger;
   }
 
-  async #start(occurrence: RunProgress, isManual: boolean): Promise<boolean> {
-    const { writer } = this.#context;
+  #firstAttempt(run: RunProgress, mayRun: boolean): StoredRun {
     // After a crash, a new run waits like a resumed one.
-    const isRunning = writer.state.crashesInRow === 0;
-    const run = { ...occurrence, attempts: Number(isRunning), isRunning, crashesIfHit: 1, retryAtMs: null };
-    const isStarted = await writer.start(run, isManual);
+    const isRunning = mayRun && this.#context.writer.state.crashesInRow === 0;
+    return { ...run, attempts: Number(isRunning), isRunning, crashesIfHit: 1, retryAtMs: null };
+  }
+
+  async #start(occurrence: RunProgress, isManual: boolean): Promise<boolean> {
+    const run = this.#firstAttempt(occurrence, true);
+    const isStarted = await this.#context.writer.start(run, isManual);
     if (isStarted) this.#runs.launch(run, "started", this.#isCancelled(run.id));
     return isStarted;
+  }
+
+  /** Skips a run that has not quite ended, and values that no client would write. */
+  #waitingRetries(): { readonly id: string; readonly entry: KeyValue }[] {
+    const prefix = retryKey(this.#context.plan.name, "");
+    return this.#requests.entries
+      .filter(({ key, value }) => key.startsWith(prefix) && isStoredNumber(value))
+      .map((entry) => ({ id: entry.key.slice(prefix.length), entry }))
+      .filter(({ id }) => !this.#runs.has(id));
+  }
+
+  /**
+   * Retries take turns with the occurrences that are due, so that a long backfill does not hold them up. A
+   * cancelled retry needs no turn, because it starts only to get its record. Returns undefined if none can start.
+   */
+  #startRetry(hasRoom: boolean, nowMs: number, dueMs: number): Promise<unknown> | undefined {
+    const waiting = this.#waitingRetries();
+    this.#retrySeenMs = waiting.length === 0 ? undefined : Math.min(nowMs, this.#retrySeenMs ?? nowMs);
+    const isTurn = hasRoom && (this.#retrySeenMs ?? Infinity) < dueMs;
+    const next = waiting.find(({ id }) => isTurn || this.#isCancelled(id));
+    if (next === undefined) return undefined;
+    const { id, entry } = next;
+    const isCancelled = this.#isCancelled(id);
+    const run = {
+      ...this.#firstAttempt(newRun(id, Number(entry.value), nowMs), !isCancelled),
+      isRetry: true,
+    };
+    return this.#orReread(this.#context.writer.startRetry(run, entry, isCancelled)).then((isStarted) => {
+      if (!isStarted) return;
+      this.#retrySeenMs = undefined;
+      this.#runs.launch(run, "started", this.#isCancelled(id));
+    });
   }
 
   /** The job may be out of date too, or the expression may be left from a deploy that was rolled back. */
@@ -317,7 +359,8 @@ class Runner {
       this.#blocking = "";
     }
     const isDue = nextMs !== null && nextMs <= nowMs && !this.#isPaused;
-    if (isFull && !Number.isFinite(plan.runTimeoutMs) && (isDue || this.#waitingTrigger(nowMs))) {
+    const isAwaited = isDue || this.#waitingTrigger(nowMs) || this.#waitingRetries().length > 0;
+    if (isFull && !Number.isFinite(plan.runTimeoutMs) && isAwaited) {
       this.#blocking = ids;
     }
     if (this.#blocking === "") return false;

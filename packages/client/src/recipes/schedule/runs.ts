@@ -58,6 +58,10 @@ export class Runs {
     return this.#cancels.size;
   }
 
+  has(id: string): boolean {
+    return this.#cancels.has(id);
+  }
+
   cancel(isCancelled: (id: string) => boolean): void {
     for (const [id, scope] of this.#cancels) if (isCancelled(id)) scope.abort();
   }

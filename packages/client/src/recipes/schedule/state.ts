@@ -41,8 +41,13 @@ export async function readState(
   if (isScheduleState(entry.value)) return { state: entry.value, revision: entry.modRevision };
   throw new QuorateError(
     "INVALID_STATE",
-    `The state of schedule ${JSON.stringify(name)} is invalid. Remove the schedule, and start it again.`,
+    `The state of schedule ${JSON.stringify(name)} is invalid. Remove the schedule, which also deletes its ` +
+      "history and checkpoints, and start it again.",
   );
+}
+
+export function notFound(name: string): QuorateError {
+  return new QuorateError("NOT_FOUND", `Schedule ${JSON.stringify(name)} does not exist.`);
 }
 
 /**

@@ -8,14 +8,15 @@ import { AbortScope, type Backoff, QuorateError, retry } from "@quorate/base";
 import {
   cancelKey,
   cancelledTrigger,
-  controlKey,
+  checkpointKey,
   expressionKey,
-  historyPrefix,
   isAhead,
   isSameExpression,
+  keptCheckpointKey,
   maxLeaseDataBytes,
   maxRequestTimeoutMs,
   pauseKey,
+  recordKey,
   rewindKey,
   type ScheduleState,
   type StoredRun,
@@ -25,13 +26,14 @@ import {
 import type { Txn, TxnCompare, TxnOp } from "../../api/kv.ts";
 import type { Lease } from "../../api/lease.ts";
 import type { RunProgress, RunRecord, ScheduleRun } from "../../api/schedule.ts";
-import type { RequestOptions, Value } from "../../api/types.ts";
+import type { KeyValue, RequestOptions, Value } from "../../api/types.ts";
 import { copyValue, encodeValue } from "../../encoding/values.ts";
 import { LeaseLostError } from "../../errors.ts";
 import { withStartLimit } from "../../supervision/startLimit.ts";
 import type { SupervisedTask } from "../../supervision/task.ts";
 import { type AttemptFate, checkCounters, checkedStep, crashesInRowAfter } from "./counters.ts";
 import type { NextAfter } from "./cron.ts";
+import { deletedRecords, failuresAfter } from "./history.ts";
 import type { SchedulePlan } from "./plan.ts";
 import type { SchedulePorts } from "./shared.ts";
 import {
@@ -44,7 +46,10 @@ import {
   scheduledRunId,
 } from "./state.ts";
 
-export type RunResult = Pick<RunRecord, "status" | "error" | "result" | "reason" | "throughMs">;
+export type RunResult = Pick<
+  RunRecord,
+  "status" | "error" | "result" | "reason" | "throughMs" | "hasCheckpoint"
+>;
 /** A change is not applied if its `conditions` are false. They check requests that the runner may not have seen yet. */
 type Change = Partial<ScheduleState> & {
   readonly ops?: readonly TxnOp[];
@@ -53,9 +58,9 @@ type Change = Partial<ScheduleState> & {
 
 /**
  * The maximum number of history records that one write deletes. This keeps transactions small after `historyLimit` was
- * lowered.
+ * lowered. Each record takes two operations.
  */
-const maxTrimmed = 100;
+const maxTrimmed = 40;
 /** If the store is full, a write makes room by deleting this many more records. It keeps the latest record. */
 const trimmedIfFull = 8;
 const backoff: Backoff = { firstMs: 1_000, capMs: 1_000 };
@@ -147,6 +152,22 @@ export class StateWriter {
     }));
   }
 
+  /** Returns false if the request is out of date, or if `isCancelled` is. */
+  startRetry(run: StoredRun, request: KeyValue, isCancelled: boolean): Promise<boolean> {
+    const { key, createRevision } = request;
+    checkCounters(run);
+    return this.#write(({ active, failedRuns = [] }) => ({
+      active: [...active, run],
+      // The old record must not outlast the one that the retry will get.
+      failedRuns: failedRuns.map((each) => (each.id === run.id ? { ...each, record: null } : each)),
+      conditions: [
+        { key, createRevision },
+        { key: cancelKey(this.#plan.name, run.id), is: isCancelled ? ">" : "=", version: 0 },
+      ],
+      ops: [{ delete: key }],
+    }));
+  }
+
   async update(run: StoredRun, end?: AttemptFate): Promise<void> {
     checkCounters(run);
     await this.#write((state) => ({
@@ -166,25 +187,30 @@ export class StateWriter {
     }));
   }
 
-  /** Records the result of an active run. */
+  /** Records the result of an active run. Unless it has completed, its checkpoint stays for a retry. */
   async finish(ended: StoredRun, result: RunResult, end?: AttemptFate): Promise<void> {
     if (result.status !== "cancelled") checkCounters(ended);
-    const { crashesIfHit, isRunning, retryAtMs, ...run } = ended;
-    const record = this.#recordOf(run, result);
-    const ops = [{ delete: this.#checkpointKey(run.id) }, { delete: cancelKey(this.#plan.name, run.id) }];
+    const { name, historyLimit } = this.#plan;
+    const { crashesIfHit, isRunning, retryAtMs, isRetry = false, ...run } = ended;
+    const isCompleted = result.status === "completed";
+    const saved = isCompleted ? undefined : await this.#writes.then(() => this.lastCheckpoint(run.id, {}));
+    const record = this.#recordOf(
+      run,
+      isCompleted ? result : { ...result, hasCheckpoint: saved !== undefined },
+    );
     await this.#append(record, (state) => ({
       active: state.active.filter(({ id }) => id !== run.id),
       crashesInRow: crashesInRowAfter(state, run.id, end),
-      ...(result.status === "failed" && {
-        lastRun: record,
-        consecutiveFailures: state.consecutiveFailures + 1,
-      }),
-      ...(result.status === "completed" && {
-        lastRun: record,
-        consecutiveFailures: 0,
-        lastCompletedMs: record.finishedMs,
-      }),
-      ops,
+      ...failuresAfter(state, record, isRetry, historyLimit),
+      ...(result.status !== "cancelled" && { lastRun: record }),
+      ...(isCompleted && { lastCompletedMs: record.finishedMs }),
+      ops: [
+        { delete: checkpointKey(name, run.id) },
+        { delete: cancelKey(name, run.id) },
+        ...(saved === undefined
+          ? []
+          : [{ put: keptCheckpointKey(name, state.nextRecord), value: saved as Value }]),
+      ],
     }));
   }
 
@@ -206,7 +232,7 @@ export class StateWriter {
       return this.#write(({ firstRecord }) => ({
         ...change,
         // A run that finishes meanwhile can trim the record.
-        ops: latest.number < firstRecord ? [] : [{ put: this.#recordKey(latest.number), value }],
+        ops: latest.number < firstRecord ? [] : [{ put: recordKey(this.#plan.name, latest.number), value }],
       }));
     }
     let number = 0;
@@ -221,7 +247,7 @@ export class StateWriter {
   /** Records a requested run that was cancelled before it started, unless it was just requested again. */
   dropTrigger(run: RunProgress): Promise<boolean> {
     const key = triggerKey(this.#plan.name);
-    return this.#append(this.#recordOf(run, { status: "cancelled" }), () => ({
+    return this.#append(this.#recordOf(run, { status: "cancelled", hasCheckpoint: false }), () => ({
       conditions: [{ key, value: cancelledTrigger }],
       ops: [{ delete: key }],
     }));
@@ -248,7 +274,7 @@ export class StateWriter {
         `The checkpoint has ${length} bytes; at most ${maxLeaseDataBytes} are allowed.`,
       );
     }
-    const put = { put: this.#checkpointKey(id), value: copyValue(data, "checkpoint") as Value };
+    const put = { put: checkpointKey(this.#plan.name, id), value: copyValue(data, "checkpoint") as Value };
     const earlier = this.#writes;
     const written = earlier.then(() => this.#commit(put, options));
     this.#writes = Promise.allSettled([written]).then(() => earlier);
@@ -259,7 +285,7 @@ export class StateWriter {
   async lastCheckpoint(id: string, options: RequestOptions): Promise<unknown> {
     using scope = new AbortScope(this.#lease.signal, options.signal);
     const request = { timeoutMs: maxRequestTimeoutMs, ...options, signal: scope.signal };
-    return (await this.#ports.kv.get(this.#checkpointKey(id), request))?.value;
+    return (await this.#ports.kv.get(checkpointKey(this.#plan.name, id), request))?.value;
   }
 
   #recordOf(run: RunProgress, result: RunResult): RunRecord {
@@ -279,11 +305,7 @@ export class StateWriter {
         totals: { ...totals, [status]: totals[status] + 1 },
         firstRecord: firstRecord + trimmed,
         nextRecord: nextRecord + 1,
-        ops: [
-          { put: this.#recordKey(nextRecord), value: record },
-          ...ops,
-          ...Array.from({ length: trimmed }, (_, at) => ({ delete: this.#recordKey(firstRecord + at) })),
-        ],
+        ops: [{ put: recordKey(this.#plan.name, nextRecord), value: record }, ...ops],
       };
     });
     if (isWritten) this.#task.meter.count(status);
@@ -296,11 +318,15 @@ export class StateWriter {
       const planned = { ...this.state, ...fields };
       let state = planned;
       const { revision, results } = await this.#commitEventually((isFull) => {
+        const { name } = this.#plan;
         const { firstRecord } = planned;
-        const length = isFull ? Math.min(trimmedIfFull, this.state.nextRecord - 1 - firstRecord) : 0;
-        const trims = Array.from({ length }, (_, at) => ({ delete: this.#recordKey(firstRecord + at) }));
-        state = { ...planned, firstRecord: firstRecord + trims.length };
-        const then = [{ put: scheduleKey(this.#plan.name), value: state }, ...ops, ...trims];
+        const more = isFull ? Math.min(trimmedIfFull, this.state.nextRecord - 1 - firstRecord) : 0;
+        state = { ...planned, firstRecord: firstRecord + Math.max(0, more) };
+        const trims = deletedRecords(this.state, state).flatMap((number) => [
+          { delete: recordKey(name, number) },
+          { delete: keptCheckpointKey(name, number) },
+        ]);
+        const then = [{ put: scheduleKey(name), value: state }, ...ops, ...trims];
         return { if: conditions, then };
       });
       if (!results[0].succeeded) return false;
@@ -361,10 +387,6 @@ export class StateWriter {
     return result;
   }
 
-  #recordKey(number: number): string {
-    return historyPrefix(this.#plan.name) + String(number).padStart(16, "0");
-  }
-
   /** Moves the cursor past occurrences. That is right only while their expression is the current one. */
   #advance(cursorMs: number, ...conditions: readonly TxnCompare[]): Change {
     const isUnchanged = {
@@ -372,9 +394,5 @@ export class StateWriter {
       modRevision: this.#expression.entry.modRevision,
     };
     return { ...cursorAt(this.nextAfter, cursorMs), conditions: [isUnchanged, ...conditions] };
-  }
-
-  #checkpointKey(id: string): string {
-    return controlKey(this.#plan.name, `checkpoint/${id}`);
   }
 }

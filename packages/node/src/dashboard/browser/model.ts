@@ -128,6 +128,7 @@ export interface RunRow {
   readonly key: string;
   readonly id: string;
   readonly status: string;
+  readonly mayRetry: boolean;
   readonly startedMs: number;
   /** Undefined while the run is active. */
   readonly finishedMs: number | undefined;

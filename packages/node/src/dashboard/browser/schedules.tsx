@@ -33,7 +33,7 @@ export function Schedules({ prefix, name, perform }: Props): VNode {
         )}
       </List>
       <List<RunRow> title="History" path="runs" prefix={`${name}#`} empty="No run has finished.">
-        {({ rows, nowMs }) => <Table rows={rows} id="key" columns={runColumns(nowMs)} />}
+        {({ rows, nowMs }) => <History name={name} rows={rows} nowMs={nowMs} perform={perform} />}
       </List>
     </>
   );
@@ -48,7 +48,8 @@ function Summary({ rows, perform }: { rows: readonly ScheduleRow[] } & Pick<Prop
         action={{ path: "schedule", query: { name, action }, title: `${label}: ${name}`, ...more }}
       />
     );
-    const warning = "The job runs once more, in addition to its schedule.";
+    const warning =
+      "The job starts over under a new id, in addition to its schedule. To continue a failed run, press Retry in the history instead.";
     return (
       isWritable && (
         <div class="actions">
@@ -121,7 +122,7 @@ function ActiveRuns(props: { schedule: ScheduleRow; nowMs: number } & Pick<Props
       query: { name, action: "cancel", run },
       title: `Cancel run: ${run}`,
       warning:
-        "The job's signal aborts, and the run is not retried. Work that is already done is not undone.",
+        "The job's signal aborts, and the run gets no further attempt. Work that is already done is not undone.",
       report: (wasActive: unknown) => (wasActive === false ? "The run has already finished." : ""),
     };
     return (
@@ -132,6 +133,33 @@ function ActiveRuns(props: { schedule: ScheduleRow; nowMs: number } & Pick<Props
   };
   const columns = { ...runColumns(props.nowMs), ...(isWritable && { Actions: cancel }) };
   return active.length === 0 ? null : <Table rows={active} id="key" columns={columns} />;
+}
+
+function History(props: { name: string; rows: readonly RunRow[]; nowMs: number } & Pick<Props, "perform">) {
+  const { name, rows } = props;
+  // Only the latest record of a run says how it has ended.
+  const retryable = rows.filter((row) => row.mayRetry && rows.find(({ id }) => id === row.id) === row);
+  const retry = (row: RunRow) => {
+    const action = {
+      path: "schedule",
+      query: { name, action: "retry", run: row.id },
+      title: `Retry: ${row.id}`,
+      warning:
+        row.status === "missed"
+          ? "This occurrence runs now. If the record covers later ones too, they do not run."
+          : "The run continues with its id, its scheduled time and its checkpoint.",
+      report: (id: unknown) => `The run ${id} was requested.`,
+    };
+    return (
+      retryable.includes(row) && (
+        <div class="actions">
+          <ActionButton label="Retry" action={action} perform={props.perform} />
+        </div>
+      )
+    );
+  };
+  const columns = { ...runColumns(props.nowMs), ...(retryable.length > 0 && { Actions: retry }) };
+  return <Table rows={rows} id="key" columns={columns} />;
 }
 
 function runColumns(nowMs: number) {
