@@ -380,5 +380,13 @@ covers(
     const run: Q.Shards["run"] = (...given) => Promise.race([shards.run(...given), world.sleep(20)]);
     return { ...shards, run } as Q.Shards;
   },
-  { run: [work, { healthCheck }], close: [o], setKeys: [["a"], o], status: [o], remove: [o] },
+  {
+    run: [work, { healthCheck }],
+    close: [o],
+    setKeys: [["a"], o],
+    addKeys: [["a"], o],
+    removeKeys: [["a"], o],
+    status: [o],
+    remove: [o],
+  },
 );

@@ -85,8 +85,12 @@ export type Assignment = {
   readonly owners: readonly number[];
   /** For each key, the worker that runs the shard because the work failed on its owner, or 0. */
   readonly substitutes: readonly number[];
-  /** True until `setKeys` is called. */
+  /** True until the keys are changed. */
   readonly isInitial: boolean;
+  /** True once `addKeys` has added a key. */
+  readonly hasAddedKeys?: boolean;
+  /** True if `addKeys` has created the set, until a worker adds those of its option `keys`. */
+  readonly lacksInitialKeys?: boolean;
 };
 
 /** Matches the number of shards of a stored assignment, and its first 64 keys as JSON strings. */

@@ -21,6 +21,8 @@ const recipes: Record<string, (cluster: Cluster, name: string) => Promise<unknow
     const options = { signal: stop.signal, onError: () => stop.abort() };
     await shards.run((shard) => shard.checkpoint(1).then(() => stop.abort()), options);
     await shards.setKeys(["b"]);
+    await shards.addKeys(["c"]);
+    await shards.removeKeys(["b"]);
     await shards.status();
   },
   async election(cluster, name) {

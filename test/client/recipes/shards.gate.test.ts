@@ -169,6 +169,54 @@ describe("shards", () => {
       expect([await storedKeys(cluster), await shards.status()]).toEqual([[], undefined]);
     }));
 
+  it("lose none of many concurrent additions and removals", () =>
+    virtualCluster({}, async (world) => {
+      const owners = new Owners(world);
+      const work = (shard: Shard) => shard.checkpoint(1).then(async () => handover(shard));
+      const { cluster, shards } = owners.start("a", { keys: keysOf(20) }, work);
+      await owners.reach(20);
+      await world.sleep(500);
+      const added = keysOf(40).map((key) => `room-${key}`);
+      const clients = [0, 1, 2, 3].map((at) => world.connect(`caller${at}`));
+      const next = (at: number) => clients[at % clients.length]!.shards(shards.name);
+      await Promise.all([
+        ...added.map((key, at) => next(at).addKeys([key, "lobby"])),
+        ...keysOf(20).map((key, at) => next(at).removeKeys([key, "unknown"])),
+      ]);
+      expect((await shards.status())?.shards.map(({ key }) => key)).toEqual(["lobby", ...added].sort());
+      await owners.reach(41);
+      expect((await storedKeys(cluster)).filter((key) => key?.startsWith("checkpoint/k"))).toEqual([]);
+    }));
+
+  it("keep added keys if a replica starts with its own", () =>
+    virtualCluster({ nodes: 1 }, async (world) => {
+      const owners = new Owners(world);
+      const first = owners.start("a", { keys: ["lobby"] });
+      await owners.reach(1);
+      await first.shards.addKeys(["room"]);
+      await first.shards.close();
+      const { shards } = owners.start("b", { keys: ["lobby"] });
+      await owners.reach(2);
+      await expect(shards.setKeys(["lobby"])).rejects.toThrow('would delete the shard "room"');
+      await shards.setKeys(["hall", "lobby", "room"]);
+      await expect(shards.setKeys(["lobby"])).rejects.toMatchObject({ code: "INVALID_STATE" });
+      await expect(shards.addKeys(keysOf(9_998))).rejects.toMatchObject({ code: "TOO_LARGE" });
+      await owners.reach(3);
+    }));
+
+  it("get their initial keys once, even if an addition has created the set", () =>
+    virtualCluster({ nodes: 1 }, async (world) => {
+      const owners = new Owners(world);
+      const { shards } = owners.start("a");
+      await shards.addKeys(["room"]);
+      owners.start("b", { keys: ["lobby"] });
+      await owners.reach(1, 1);
+      await shards.removeKeys(["lobby"]);
+      owners.start("c", { keys: ["lobby"] });
+      await world.sleep(1_000);
+      expect((await shards.status())?.shards).toMatchObject([{ key: "room" }]);
+    }));
+
   it("stay deleted if a worker joins again", () =>
     virtualCluster({ nodes: 1 }, async (world) => {
       const owners = new Owners(world);

@@ -6,7 +6,7 @@ import type { FencedOptions, RequestOptions } from "./types.ts";
 export interface ShardsOptions {
   /**
    * The initial shard keys, which `run` stores if the set does not exist. If the set was created with different keys,
-   * `run` rejects with `INVALID_ARGUMENT`. This option has no effect after a call of `setKeys`.
+   * `run` rejects with `INVALID_ARGUMENT`. This option has no effect once the keys have been changed.
    */
   readonly keys?: readonly string[];
   /** The time after which the shards of a silent worker move. Default: the client's `sessionTtlMs`. */
@@ -42,7 +42,7 @@ export interface Shard
     Lease,
     "name" | "term" | "clusterId" | "check" | "remainingMs" | "sequencer" | "checkpoint" | "lastCheckpoint"
   > {
-  /** The key as it was passed to `keys` or `setKeys`. It is unique only within its set. */
+  /** The key as it was passed to `keys`, `addKeys` or `setKeys`. It is unique only within its set. */
   readonly key: string;
   /**
    * Aborts when the work must return. This happens if the shard is reassigned, removed or lost, or if the worker stops.
@@ -91,9 +91,17 @@ export interface Shards extends AsyncDisposable {
   /**
    * Replaces the set of shards, and deletes the checkpoints of removed shards. Accepts up to 10,000 distinct keys with
    * a total size of at most 512 KiB. Each key must have 1 to 240 bytes and must not contain `#`. Rejects with
-   * `INVALID_ARGUMENT` or `TOO_LARGE` if the keys do not meet these requirements.
+   * `INVALID_ARGUMENT` or `TOO_LARGE` if the keys do not meet these requirements. Rejects with `INVALID_STATE` if it
+   * would remove a key from a set to which `addKeys` has added one.
    */
   setKeys(keys: readonly string[], options?: FencedOptions): Promise<void>;
+  /**
+   * Adds the keys that the set lacks, and creates the set if it does not exist. Concurrent changes are not lost. The
+   * limits are those of `setKeys`.
+   */
+  addKeys(keys: readonly string[], options?: FencedOptions): Promise<void>;
+  /** Removes shards and deletes their checkpoints. Ignores keys that the set lacks. Concurrent changes are not lost. */
+  removeKeys(keys: readonly string[], options?: FencedOptions): Promise<void>;
   /**
    * Returns the workers and owners, or undefined if the set does not exist. The result combines several reads, so its
    * parts may come from different revisions.

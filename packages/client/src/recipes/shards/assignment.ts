@@ -9,16 +9,19 @@
  * The assignment only tells workers which leases to request. Safety depends on the leases alone.
  */
 
-import { invalidArgument } from "@quorate/base";
+import { backoffMs, sleep } from "@quorate/base";
 import { type Assignment, maxLeaseCapacity, maxTransactionOps, recipeKey } from "@quorate/protocol";
 import type { FencedOptions, RequestOptions } from "../../api/types.ts";
 import { forReads, type RecipePorts } from "../recipe.ts";
+import { areEqual, type KeyChange } from "./keys.ts";
 
 export interface StoredAssignment extends Assignment {
   /** The revision of the last change to the assignment, or 0 if the shard set does not exist. */
   readonly modRevision: number;
 }
 
+/** After a conflict, a change waits for up to this many times the duration of its attempt. */
+const maxBackoffFactor = 16;
 const maxIdDigits = String(Number.MAX_SAFE_INTEGER).length;
 
 interface WorkerInfo {
@@ -141,37 +144,34 @@ export class AssignmentStore {
       }));
   }
 
-  /** Creates the set unless it exists. */
-  async create(keys: readonly string[], options: RequestOptions): Promise<void> {
-    let found = await this.read(options);
-    while (found.modRevision === 0) {
-      const owners = keys.map(() => 0);
-      await this.#replace(found, { keys, owners, substitutes: owners, isInitial: true }, options);
-      found = await this.read(options);
-    }
-    if (!found.isInitial || areEqual(found.keys, keys)) return;
-    throw invalidArgument(
-      `The shard set ${JSON.stringify(this.name)} exists with different keys. Call setKeys() to change them.`,
-    );
-  }
-
-  /** Balances the shards over the live workers. If `newKeys` is given, those keys replace the current shard keys. */
+  /** Applies `change`, if there is one, and balances the shards over the live workers. */
   async update(
-    newKeys: readonly string[] | undefined,
+    change: KeyChange | undefined,
     options: FencedOptions,
     moves: ReadonlyMap<string, Move> = new Map(),
   ): Promise<StoredAssignment> {
-    for (;;) {
+    const { clock, random, hold } = this.#ports;
+    for (let conflicts = 0; ; conflicts += 1) {
+      const startMs = clock.nowMs();
       const before = await this.read(forReads(options));
-      const keys = newKeys ?? before.keys;
+      const changed = change?.(before.modRevision === 0 ? undefined : before);
+      if (change !== undefined && changed === undefined) return before;
+      const { keys, isInitial, hasAddedKeys, lacksInitialKeys } = changed ?? before;
       const workers = await this.workers(forReads(options));
       const owners = balance(keys, before, workers);
       const substitutes = substitute({ keys, owners }, before, workers, moves);
       const isSame = areEqual(owners, before.owners) && areEqual(substitutes, before.substitutes);
-      if (newKeys === undefined && isSame) return before;
-      const next = { keys, owners, substitutes, isInitial: before.isInitial && newKeys === undefined };
+      if (changed === undefined && isSame) return before;
+      const flags = { ...(hasAddedKeys && { hasAddedKeys }), ...(lacksInitialKeys && { lacksInitialKeys }) };
+      const next = { keys, owners, substitutes, isInitial, ...flags };
       const { succeeded, revision } = await this.#replace(before, next, options);
       if (succeeded) return { ...next, modRevision: revision };
+      // A rebalancing does not wait, because shards may have no owner meanwhile.
+      if (change === undefined) continue;
+      // A large set takes longer to write, so its callers must spread further.
+      const firstMs = Math.max(1, clock.nowMs() - startMs);
+      const waitMs = backoffMs(random, { firstMs, capMs: maxBackoffFactor * firstMs }, conflicts);
+      await sleep(clock, waitMs, options.signal).finally(hold());
     }
   }
 
@@ -216,8 +216,4 @@ export class AssignmentStore {
       await this.#ports.kv.txn({ if: [{ key: this.key, modRevision }], then: deletes }, options);
     }
   }
-}
-
-function areEqual<Item>(a: readonly Item[], b: readonly Item[]): boolean {
-  return a.length === b.length && a.every((item, at) => item === b[at]);
 }

@@ -1,22 +1,18 @@
 /** Implements `cluster.shards`. */
 
-import { afterEffect, invalidArgument, QuorateError, requireFunction } from "@quorate/base";
+import { afterEffect, requireFunction } from "@quorate/base";
 import { maxLeaseCapacity } from "@quorate/protocol";
 import type { StopOptions } from "../../api/recipes.ts";
 import type { ShardRunOptions, Shards, ShardsOptions, ShardsStatus } from "../../api/shards.ts";
 import type { FencedOptions, RequestOptions } from "../../api/types.ts";
-import { encodeValue } from "../../encoding/values.ts";
 import { HealthMonitor } from "../../healthCheck.ts";
 import { requireLeaseOptions } from "../../lease/options.ts";
 import { checkOptions, maxShardsPerWorker } from "../../options.ts";
 import type { SupervisedTask } from "../../supervision/task.ts";
 import { type RecipePorts, requireRecipeName } from "../recipe.ts";
 import { AssignmentStore, assignmentIn, runnersOf, type StoredAssignment } from "./assignment.ts";
+import { adding, creating, type KeyChange, removing, replacing } from "./keys.ts";
 import { type Failure, ShardWorker, type WorkerOptions } from "./worker.ts";
-
-/** With these limits, the assignment stays within the store's size limit for one value. */
-const maxShards = 10_000;
-const maxKeysBytes = 524_288;
 
 export function createShards(ports: RecipePorts, name: string, options: ShardsOptions): Shards {
   requireRecipeName("shard set name", name);
@@ -27,7 +23,7 @@ export function createShards(ports: RecipePorts, name: string, options: ShardsOp
     concurrency = maxShardsPerWorker,
   } = checkOptions("cluster.shards", options);
   requireLeaseOptions({ holder, ttlMs });
-  const initialKeys = keys === undefined ? undefined : sortedKeys(keys);
+  const creation = keys === undefined ? undefined : creating(name, keys);
   const store = new AssignmentStore(ports, name);
   const tasks = new Set<SupervisedTask<string>>();
   let isClosed = false;
@@ -36,7 +32,7 @@ export function createShards(ports: RecipePorts, name: string, options: ShardsOp
     const { task, health } = worker;
     const signal = task.stopping;
     const membership = { capacity: maxLeaseCapacity, holder, ttlMs, priority: concurrency, signal };
-    const create = async (): Promise<unknown> => initialKeys && store.create(initialKeys, { signal });
+    const create = async (): Promise<unknown> => creation && store.update(creation, { signal });
     // Create the set once per cluster, so that a worker that joins again does not bring back a deleted set.
     let joinedCluster: string | undefined;
     let failure: Failure | undefined;
@@ -61,11 +57,6 @@ export function createShards(ports: RecipePorts, name: string, options: ShardsOp
     await Promise.all([...tasks].map((task) => task.close(timeoutMs, signal)));
   }
 
-  const sweep = (assignment: StoredAssignment, request: FencedOptions): Promise<void> =>
-    store.sweep(assignment, request).catch((error: unknown) => {
-      throw afterEffect(error, "The shard set was changed, but some old checkpoints may remain.");
-    });
-
   return {
     name,
     async run(work, given = {}) {
@@ -77,21 +68,36 @@ export function createShards(ports: RecipePorts, name: string, options: ShardsOp
       if (isClosed) return;
       await ports.supervisor.run(supervision, (task) => serve({ ...run, holder, ttlMs, work, task, health }));
     },
-    setKeys: (newKeys, given) =>
-      ports.write("shards.setKeys", given, async (request) =>
-        sweep(await store.update(sortedKeys(newKeys), request), request),
-      ),
+    ...changeMethods(ports, store),
     status: async (given = {}) => statusOf(ports, store, checkOptions("shards.status", given)),
-    remove: (given) =>
-      ports.write("shards.remove", given, async (request) => {
-        await ports.kv.delete(store.key, request);
-        await sweep(assignmentIn(undefined), request);
-      }),
     close,
     [Symbol.asyncDispose]() {
       for (const task of tasks) task.warnIfNew();
       return close();
     },
+  };
+}
+
+function changeMethods(
+  ports: RecipePorts,
+  store: AssignmentStore,
+): Pick<Shards, "setKeys" | "addKeys" | "removeKeys" | "remove"> {
+  const sweep = (assignment: StoredAssignment, request: FencedOptions): Promise<void> =>
+    store.sweep(assignment, request).catch((error: unknown) => {
+      throw afterEffect(error, "The shard set was changed, but some old checkpoints may remain.");
+    });
+  // An addition sweeps too, because it can keep the sweep of a concurrent removal from deleting anything.
+  const change = (call: string, given: FencedOptions | undefined, changeOf: () => KeyChange): Promise<void> =>
+    ports.write(call, given, async (request) => sweep(await store.update(changeOf(), request), request));
+  return {
+    setKeys: (keys, given) => change("shards.setKeys", given, () => replacing(store.name, keys)),
+    addKeys: (keys, given) => change("shards.addKeys", given, () => adding(keys)),
+    removeKeys: (keys, given) => change("shards.removeKeys", given, () => removing(keys)),
+    remove: (given) =>
+      ports.write("shards.remove", given, async (request) => {
+        await ports.kv.delete(store.key, request);
+        await sweep(assignmentIn(undefined), request);
+      }),
   };
 }
 
@@ -126,19 +132,4 @@ function checkRun(work: unknown, given: ShardRunOptions): ShardRunOptions {
   const options = checkOptions("shards.run", given);
   requireFunction(work, "The work");
   return options;
-}
-
-function sortedKeys(keys: readonly string[]): readonly string[] {
-  if (!Array.isArray(keys)) throw invalidArgument("The shard keys must be an array of strings.");
-  for (const key of keys) requireRecipeName("shard key", key);
-  if (keys.length > maxShards || encodeValue(keys, "list of shard keys").bytes.length > maxKeysBytes) {
-    throw new QuorateError(
-      "TOO_LARGE",
-      `A shard set can have at most ${maxShards} keys, with a total size of at most ${maxKeysBytes} bytes.`,
-    );
-  }
-  const sorted = keys.toSorted();
-  const repeated = sorted.find((key, at) => key === sorted[at + 1]);
-  if (repeated === undefined) return sorted;
-  throw invalidArgument(`The shard key ${JSON.stringify(repeated)} appears twice.`);
 }
