@@ -58,8 +58,9 @@ export interface Participant extends AsyncDisposable {
   /** Throws `LeaseLostError` if the other participants may have stopped waiting for this one. */
   check(): LeaseCheck;
   /**
-   * Resolves when every participant of the round has left or lost its session. There is no default timeout.
-   * Rejects with `LeaseLostError` if this participant had lost its lease.
+   * Resolves when every participant of the round has left. There is no default timeout. If the lease of another one
+   * ended before it left, rejects with `PARTICIPANT_LOST` when the rest have left. Rejects with `LeaseLostError` if the
+   * lease of this one had ended.
    */
   leave(options?: RequestOptions): Promise<void>;
 }

@@ -6,17 +6,20 @@
  * participants that enter the barrier together. The oldest waiter starts a round by deleting the `waiting` keys of all
  * the round's participants in one transaction. A slow participant cannot miss the start, because its `waiting` key
  * stays deleted. All keys are attached to sessions, so a crash leaves nothing behind. Their value is `parties`.
+ *
+ * A participant that leaves writes its `present` key once more before it deletes it. One that is lost does not.
  */
 
-import { AbortScope, invalidArgument, within } from "@quorate/base";
+import { AbortScope, invalidArgument, QuorateError, within } from "@quorate/base";
 import { recipeKey } from "@quorate/protocol";
 import type { Barrier, DoubleBarrier, DoubleBarrierOptions, Participant } from "../../api/barrier.ts";
+import type { KeyValueCache } from "../../api/cache.ts";
 import type { Lease } from "../../api/lease.ts";
 import type { KeyValue, RequestOptions } from "../../api/types.ts";
 import { LeaseLostError, lostDuringWork } from "../../errors.ts";
 import { checkOptions } from "../../options.ts";
 import { type RecipePorts, requireRecipeName, retrying } from "../recipe.ts";
-import { follow, Presence, waitFor } from "./presence.ts";
+import { follow, Presence, unlimited, waitFor } from "./presence.ts";
 
 export function createBarrier(ports: RecipePorts, name: string): Barrier {
   requireRecipeName("barrier name", name);
@@ -91,15 +94,19 @@ async function enter(
 ): Promise<Participant> {
   const meter = ports.meters.of("double_barrier", name);
   let acquiring: Promise<Lease> | undefined;
+  let opening: Promise<KeyValueCache<number>> | undefined;
   const arrive = async (signal: AbortSignal): Promise<Participant> => {
     acquiring = ports.lease.acquire(keyOf(name, `parties/${parties}`), { capacity: parties, signal });
     const lease = await acquiring;
     const keys = ["present", "waiting"].map((part) => keyOf(name, `${part}/${lease.term}`));
     const presence = new Presence(ports, lease, keys);
     using scope = new AbortScope(signal, lease.signal);
+    opening = ports.kv.cache<number>(keyOf(name, ""), { ...unlimited, signal: scope.signal });
+    const cache = await opening.finally(() => lease.check());
+    const left = whoLeaves(name, lease.term, cache);
     await within(presence.write(parties), scope);
-    const round = await untilStarted(ports, name, parties, lease, scope.signal).finally(() => lease.check());
-    return participantOf(ports, name, ports.handleOf(lease), presence, round);
+    const terms = await untilStarted(ports, name, parties, lease, scope.signal).finally(() => lease.check());
+    return participantOf(ports, ports.handleOf(lease), presence, { name, parties, terms, cache, left });
   };
   try {
     const subject = `${parties} parties to enter barrier ${JSON.stringify(name)}`;
@@ -107,7 +114,10 @@ async function enter(
     meter.count("entered");
     return participant;
   } catch (error) {
-    void Promise.allSettled([acquiring?.then((lease) => lease.release())]);
+    void Promise.allSettled([
+      acquiring?.then((lease) => lease.release()),
+      opening?.then((cache) => cache.close()),
+    ]);
     throw error instanceof LeaseLostError ? lostDuringWork(error) : error;
   }
 }
@@ -163,21 +173,55 @@ async function untilStarted(
   throw new LeaseLostError(lease.name, lease.term, "expired");
 }
 
-function participantOf(
-  ports: RecipePorts,
-  name: string,
-  lease: Lease,
-  presence: Presence,
-  round: readonly number[],
-): Participant {
+/**
+ * Returns a set that receives the terms of those who leave the round of `term`. Their keys do not last, so `cache` must
+ * be older than that round. If it has to reload, it may miss a participant, which then counts as lost.
+ */
+function whoLeaves(name: string, term: number, cache: KeyValueCache<number>): ReadonlySet<number> {
+  const has = (part: string): boolean => cache.getValue(keyOf(name, `${part}/${term}`)) !== undefined;
+  const left = new Set<number>();
+  let round: readonly number[] | undefined;
+  cache.onChange((changes) => {
+    if (has("present") && !has("waiting")) round ??= stateOf(name, cache.list()).inside;
+    const rewritten = changes.flatMap(({ entry }) => (entry !== undefined && entry.version > 1 ? entry : []));
+    for (const each of stateOf(name, rewritten).inside) if (round?.includes(each)) left.add(each);
+  });
+  return left;
+}
+
+interface Round {
+  readonly name: string;
+  readonly parties: number;
+  /** The participants that were still in the round when this one learnt of its start. */
+  readonly terms: readonly number[];
+  readonly cache: KeyValueCache<number>;
+  readonly left: ReadonlySet<number>;
+}
+
+/** Returns the number of participants that were lost. */
+async function untilEnded(ports: RecipePorts, presence: Presence, round: Round): Promise<number> {
+  const { name, parties, terms, left } = round;
+  await using cache = round.cache;
+  await presence.removed;
+  for await (const entries of follow<number>(ports, keyOf(name, "present/"), undefined)) {
+    if (!stateOf(name, entries).inside.some((term) => terms.includes(term))) break;
+  }
+  await cache.waitFor(unlimited);
+  return parties - left.size;
+}
+
+function participantOf(ports: RecipePorts, lease: Lease, presence: Presence, round: Round): Participant {
+  const { name, parties } = round;
   const meter = ports.meters.of("double_barrier", name);
   const subject = `the parties to leave barrier ${JSON.stringify(name)}`;
-  async function untilAllLeft(signal: AbortSignal): Promise<void> {
-    await presence.removed;
-    for await (const entries of follow<number>(ports, keyOf(name, "present/"), signal)) {
-      if (!stateOf(name, entries).inside.some((term) => round.includes(term))) return;
-    }
-  }
+  const ended = untilEnded(ports, presence, round);
+  // Only `leave` needs the result.
+  void Promise.allSettled([ended]);
+  let leaving: Promise<void> | undefined;
+  const depart = (): Promise<void> =>
+    (leaving ??= presence
+      .write(parties, [keyOf(name, `present/${lease.term}`)])
+      .finally(() => void lease[Symbol.asyncDispose]()));
   return {
     lease,
     term: lease.term,
@@ -187,15 +231,23 @@ function participantOf(
     check: () => lease.check(),
     async leave(options = {}) {
       const request = checkOptions("participant.leave", options);
-      if (lease.status !== "released") lease.check();
-      void lease[Symbol.asyncDispose]();
-      await waitFor(ports, subject, request, untilAllLeft).finally(meter.track("leaving"));
+      const left = depart().then(() => ended);
+      void Promise.allSettled([left]);
+      const lost = await waitFor(ports, subject, request, () => left).finally(meter.track("leaving"));
       meter.count("left");
+      if (lost === 0) return;
+      throw new QuorateError(
+        "PARTICIPANT_LOST",
+        `The round of barrier ${JSON.stringify(name)} has lost ${lost} of its ${parties} participants, so their work ` +
+          "may be incomplete. Check that work, or repeat the step.",
+        { outcome: "unknown" },
+      );
     },
     async [Symbol.asyncDispose]() {
       const removed = waitFor(ports, subject, { timeoutMs: ports.requestTimeoutMs }, () => presence.removed);
       // Ignore errors, because the cleanup continues in the background.
-      await Promise.allSettled([lease.release(), removed]);
+      void Promise.allSettled([depart()]);
+      await Promise.allSettled([removed]);
     },
   };
 }

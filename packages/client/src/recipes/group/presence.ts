@@ -10,7 +10,7 @@ import type { KeyValue, RequestOptions, Value } from "../../api/types.ts";
 import { LeaseLostError } from "../../errors.ts";
 import { type RecipePorts, retrying } from "../recipe.ts";
 
-const unlimited = { timeoutMs: maxRequestTimeoutMs };
+export const unlimited: RequestOptions = { timeoutMs: maxRequestTimeoutMs };
 
 /**
  * Writes keys that are attached to the session of a lease, and deletes them when the lease ends. The name of each key
@@ -38,12 +38,12 @@ export class Presence {
   }
 
   /**
-   * Writes `value` to the keys. The caller cannot cancel the write, because a cancelled write could still reach the
-   * cluster after the keys are deleted, and could create them again.
+   * Writes `value` to the keys, or to some of them. The caller cannot cancel the write, because a cancelled write could
+   * still reach the cluster after the keys are deleted, and could create them again.
    */
-  write(value: Value): Promise<void> {
+  write(value: Value, keys: readonly string[] = this.#keys): Promise<void> {
     const lease = this.#lease;
-    const puts = this.#keys.map((put) => ({ put, value, attached: true }));
+    const puts = keys.map((put) => ({ put, value, attached: true }));
     const transaction = { if: [{ holds: lease }], then: puts };
     const written = this.#writes.then(async () => {
       lease.check();
