@@ -32,12 +32,23 @@ export interface ShutdownParts {
 
 const closedReason = "The client was closed.";
 const disposalAdvice = ' The scope of its "await using" has ended. In a service, declare it with "const".';
+const exitedEarly =
+  "The process exited before the client had closed, so its work may run again. close() did not wait, because running " +
+  "work had started the code that called it. Exit outside that work, after another await cluster.close().";
 
 export class Shutdown {
   readonly #parts: ShutdownParts;
   #stopping: Promise<void> | undefined;
   /** Follows the reason in each `CLOSED` error. Undefined until the shutdown begins. */
   #advice: string | undefined;
+  #hasEnded = false;
+  /** `process.emitWarning` waits for the next tick, which an exiting process does not reach. */
+  readonly #warnOfExit = (): void => {
+    process.emit(
+      "warning",
+      Object.assign(new Error(exitedEarly), { name: "Warning", code: "QUORATE_EXIT_DURING_CLOSE" }),
+    );
+  };
 
   constructor(parts: ShutdownParts) {
     this.#parts = parts;
@@ -47,7 +58,15 @@ export class Shutdown {
   async close(given: StopOptions | undefined): Promise<void> {
     // If `close` is used as a signal handler, its argument is the name of the signal.
     void this.drain(checkOptions("cluster.close", typeof given === "string" ? {} : (given ?? {})));
-    await this.stop(closedReason, false);
+    const stopping = this.stop(closedReason, false);
+    if (!this.returnsEarly()) await stopping;
+  }
+
+  /** See `ClientCluster.returnsEarly`. */
+  returnsEarly(): boolean {
+    if (!this.#parts.workTracker.isInside()) return false;
+    if (!this.#hasEnded) process.off("exit", this.#warnOfExit).on("exit", this.#warnOfExit);
+    return true;
   }
 
   /** See `ClientCluster.noteDisposal`. */
@@ -99,6 +118,8 @@ export class Shutdown {
     // Phase 7: disconnect.
     router.close();
     supervisor.markClosed();
+    this.#hasEnded = true;
+    process.off("exit", this.#warnOfExit);
     release();
   }
 }

@@ -92,7 +92,7 @@ export class EmbeddedClient {
     const draining = this.cluster.drain(options);
     this.#leaves ||= options.leave === true;
     this.#closing ??= this.#stopNode(draining, this.#limit.scope);
-    await this.#closing;
+    if (!this.cluster.returnsEarly()) await this.#closing;
   }
 
   async #stopNode(draining: Promise<unknown> | undefined, limit: AbortScope): Promise<void> {

@@ -1,7 +1,11 @@
 /** The rules for jobs where a stop, a failure and other work coincide. */
+import { execFile } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
+import { promisify } from "node:util";
 import { errorCode, whenAborted } from "@quorate/base";
+import type { Cluster, Schedule } from "@quorate/client";
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
+import { join } from "quorate";
 import { expect, it } from "vitest";
 import { resigning } from "../../harness/simulated/leases.ts";
 import { metWithin, within } from "../../harness/simulated/stage.ts";
@@ -219,4 +223,84 @@ test("backs off after a plain nack(), and stores awkward errors", async (world) 
   queue.process(() => Promise.reject(error), { onError });
   await world.sleep(2_000);
   expect((await queue.peek("dead"))[0]?.reason).toMatch(/outer.*id: 1n.*inner/);
+});
+
+type Closable = Pick<Cluster, "close">;
+
+/** Each starts `work`, and passes it the recipe if that can be closed. */
+const closers: Record<
+  string,
+  (cluster: Cluster, work: (own?: Closable) => Promise<void>) => Promise<unknown>
+> = {
+  "once()": (cluster, work) => cluster.once("job", () => work(), { retentionMs: Infinity }),
+  "run()": (cluster, work) => cluster.lock("job").run(() => work()),
+  "lead()": (cluster, work) => cluster.election("job").lead(() => work()),
+  "a shard"(cluster, work) {
+    const shards = cluster.shards("job", { keys: ["a", "b"] });
+    return shards.run(({ key, signal }) => (key === "a" ? work(shards) : whenAborted(signal)));
+  },
+  async "a scheduled run"(cluster, work) {
+    const schedule: Schedule = cluster.schedule("job", "@yearly", () => work(schedule));
+    await schedule.trigger();
+    await schedule.closed;
+  },
+};
+
+for (const [kind, start] of Object.entries(closers)) {
+  for (const target of kind.startsWith("a ") ? ["client", "recipe"] : ["client"]) {
+    test(`close() of the ${target} inside ${kind} does not wait for itself`, async (world) => {
+      const cluster = world.connect("a");
+      const startMs = world.nowMs;
+      await start(cluster, async (own) => {
+        await world.sleep(100);
+        await (target === "client" ? cluster : own)?.close();
+        await cluster.kv.put("done", true);
+      });
+      await cluster.close();
+      expect(world.nowMs - startMs).toBeLessThan(1_000);
+      const other = world.connect("b");
+      expect([(await other.kv.get("done"))?.value, await other.lease.list()]).toEqual([true, []]);
+      if (kind === "once()") {
+        expect(await other.once("job", fail, { retentionMs: 1 })).toMatchObject({ ran: false });
+      }
+      if (kind === "a scheduled run") {
+        expect(await other.schedule("job").history()).toMatchObject([{ status: "completed" }]);
+      }
+    });
+  }
+}
+
+test("close() inside other work, or after the work has ended, still waits", async (world) => {
+  const cluster = world.connect("a");
+  const ended: string[] = [];
+  const start = (name: string, ms: number) =>
+    cluster.schedule(name, "@yearly", () => world.sleep(ms).then(() => ended.push(name)));
+  const first = start("first", 1_000);
+  await Promise.all([first.trigger(), start("second", 3_000).trigger()]);
+  await world.sleep(100);
+  const { closing } = await cluster.lock("job").run(async () => {
+    await first.close();
+    expect(ended).toEqual(["first"]);
+    return { closing: world.sleep(100).then(() => cluster.close()) };
+  });
+  await closing;
+  expect(ended).toEqual(["first", "second"]);
+});
+
+it("close() of an embedded node inside once() lets the result be stored", async () => {
+  const cluster = await join({ id: "a", isolation: "inline" });
+  const work = () => cluster.close().then(() => "done");
+  expect(await cluster.once("job", work, { retentionMs: Infinity })).toEqual({ result: "done", ran: true });
+  await cluster.close();
+});
+
+it.each([
+  ["inside", "await cluster.lock('job').run(exit)", true],
+  ["outside", "await cluster.lock('job').run(() => cluster.close()); await exit()", false],
+])("an exit after close() %s the work is reported only if it is early", async (_, end, isReported) => {
+  const script = `const cluster = await (await import("quorate")).join({ id: "a", isolation: "inline" });
+    const exit = () => cluster.close().then(() => process.exit(0));
+    ${end};`;
+  const { stderr } = await promisify(execFile)(process.execPath, ["--input-type=module", "-e", script]);
+  expect(stderr.includes("[QUORATE_EXIT_DURING_CLOSE] Warning: The process exited")).toBe(isReported);
 });

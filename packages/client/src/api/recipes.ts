@@ -26,7 +26,10 @@ export interface JobOptions {
   readonly healthCheck?: HealthCheck;
 }
 
-/** Bounds the `close()` of a client, or of a recipe that runs work. */
+/**
+ * Bounds the `close()` of a client, or of a recipe that runs work. Inside work that it stops, other than a queue's
+ * handler, `close()` only starts the shutdown, and resolves at once.
+ */
 export interface StopOptions {
   /**
    * How long running work may continue before its signals abort. `close()` then waits at most 2 s more. Pass

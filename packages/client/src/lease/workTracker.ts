@@ -53,6 +53,11 @@ export class WorkTracker {
     return enclosingWorks().filter(({ client }) => client === this);
   }
 
+  /** True if running work has started the current code, and `isOwn` accepts the name of its lease. */
+  isInside(isOwn: (name: string) => boolean = () => true): boolean {
+    return this.enclosing().some(({ isRunning, lease }) => isRunning && isOwn(lease.name));
+  }
+
   abandon(lease: Lease): void {
     heldLeaseOf(lease).abandon();
   }

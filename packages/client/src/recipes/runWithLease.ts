@@ -27,6 +27,8 @@ export interface WorkPorts {
     enclose(lease: Lease, isCall: boolean): EnclosingWork;
     /** Returns the works that have started the current code. */
     enclosing(): readonly EnclosingWork[];
+    /** A `close()` inside the work that it stops must not wait, because that work may wait for the call. */
+    isInside(isOwn: (name: string) => boolean): boolean;
     /** Gives up the lease of work that does not stop. The lease is lost, not released. */
     abandon(lease: Lease): void;
   };

@@ -172,7 +172,7 @@ export class Replica {
     this.#application.unit(unit).faults.push(fault);
     if (fault === "throw") throw new Error("Simulated failure of the work.");
     if (fault === "crash") process.exit(1);
-    if (fault === "deploy") void this.#shutDown();
+    if (fault === "deploy") this.#terminateAfter(0, []);
     if (fault === "restartAll") {
       const all = [...this.#application.replicas.values()];
       for (const each of all) each.#terminateAfter(Math.random() * 500, all);

@@ -81,9 +81,17 @@ function startReplica(
   void Promise.allSettled([closed]);
   const close = async (options: StopOptions = {}): Promise<void> => {
     const stop = checkOptions("schedule.close", options);
-    await task.close(stop.timeoutMs, stop.signal);
+    const closing = task.close(stop.timeoutMs, stop.signal);
+    if (!ports.workTracker.isInside((lease) => lease === scheduleKey(name))) await closing;
   };
-  return { closed, close, [Symbol.asyncDispose]: () => task.dispose() };
+  return {
+    closed,
+    close,
+    [Symbol.asyncDispose]() {
+      task.warnIfNew();
+      return close();
+    },
+  };
 }
 
 /** Waits to become the runner, and runs the schedule until this replica gives up or loses the lease. */

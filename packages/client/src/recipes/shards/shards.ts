@@ -54,7 +54,8 @@ export function createShards(ports: RecipePorts, name: string, options: ShardsOp
   async function close(given: StopOptions = {}): Promise<void> {
     const { timeoutMs, signal } = checkOptions("shards.close", given);
     isClosed = true;
-    await Promise.all([...tasks].map((task) => task.close(timeoutMs, signal)));
+    const closing = Promise.all([...tasks].map((task) => task.close(timeoutMs, signal)));
+    if (!ports.workTracker.isInside((lease) => lease.startsWith(store.shardPrefix))) await closing;
   }
 
   return {
