@@ -12,8 +12,9 @@
 import { backoffMs, sleep } from "@quorate/base";
 import { type Assignment, maxLeaseCapacity, maxTransactionOps, recipeKey } from "@quorate/protocol";
 import type { FencedOptions, RequestOptions } from "../../api/types.ts";
+import { waitFor } from "../group/presence.ts";
 import { forReads, type RecipePorts } from "../recipe.ts";
-import { areEqual, type KeyChange } from "./keys.ts";
+import { areEqual, type KeyChange, without } from "./keys.ts";
 
 export interface StoredAssignment extends Assignment {
   /** The revision of the last change to the assignment, or 0 if the shard set does not exist. */
@@ -22,6 +23,7 @@ export interface StoredAssignment extends Assignment {
 
 /** After a conflict, a change waits for up to this many times the duration of its attempt. */
 const maxBackoffFactor = 16;
+const pollMs = 100;
 const maxIdDigits = String(Number.MAX_SAFE_INTEGER).length;
 
 interface WorkerInfo {
@@ -157,6 +159,7 @@ export class AssignmentStore {
       const changed = change?.(before.modRevision === 0 ? undefined : before);
       if (change !== undefined && changed === undefined) return before;
       const { keys, isInitial, hasAddedKeys, lacksInitialKeys } = changed ?? before;
+      if (changed !== undefined) await this.#endEarlierShards(without(keys, before.keys), before, options);
       const workers = await this.workers(forReads(options));
       const owners = balance(keys, before, workers);
       const substitutes = substitute({ keys, owners }, before, workers, moves);
@@ -173,6 +176,34 @@ export class AssignmentStore {
       const waitMs = backoffMs(random, { firstMs, capMs: maxBackoffFactor * firstMs }, conflicts);
       await sleep(clock, waitMs, options.signal).finally(hold());
     }
+  }
+
+  /** The work of a removed shard may still save a checkpoint, which a new shard with its key must not get. */
+  async #endEarlierShards(
+    added: readonly string[],
+    before: StoredAssignment,
+    options: FencedOptions,
+  ): Promise<void> {
+    if (added.length === 0) return;
+    const { clock, lease } = this.#ports;
+    const start = added.length === 1 ? (added[0] as string) : "";
+    const names = new Set(added.map((key) => this.shardPrefix + key));
+    const subject = `the work of a removed shard of ${JSON.stringify(this.name)} to stop`;
+    const isRunning = async (): Promise<boolean> => {
+      const leases = await lease.list({
+        ...forReads(options),
+        prefix: (this.shardPrefix + start).replace(/\*+$/, ""),
+      });
+      return leases.some(({ name, holders }) => holders > 0 && names.has(name));
+    };
+    if (await isRunning()) {
+      await waitFor(this.#ports, subject, forReads(options), async (signal) => {
+        // Another caller may add the key meanwhile, whose work then keeps the lease.
+        const isUnchanged = async () => (await this.read({ signal })).modRevision === before.modRevision;
+        while ((await sleep(clock, pollMs, signal)) && (await isUnchanged()) && (await isRunning()));
+      });
+    }
+    await this.sweep(before, options);
   }
 
   #replace({ modRevision }: StoredAssignment, next: Assignment, options: FencedOptions) {

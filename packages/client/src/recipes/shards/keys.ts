@@ -68,7 +68,7 @@ function union(keys: readonly string[], added: readonly string[]): readonly stri
   return requireRoom([...new Set([...keys, ...added])]).toSorted();
 }
 
-function without(keys: readonly string[], removed: readonly string[]): readonly string[] {
+export function without(keys: readonly string[], removed: readonly string[]): readonly string[] {
   const set = new Set(removed);
   return keys.filter((key) => !set.has(key));
 }
