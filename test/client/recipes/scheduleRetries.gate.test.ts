@@ -225,9 +225,15 @@ describe("the history", () => {
 
   test("deletes a checkpoint with its record, and with the schedule", async (job) => {
     const schedule = job.start({ historyLimit: 2 });
-    await job.failAt(1, 2, 3, 4);
-    expect(await job.history()).toBe("3 failed, 4 failed");
-    expect(await job.checkpoints()).toBe(2);
+    const minutes = Array.from({ length: 12 }, (_, at) => at + 1);
+    await job.failAt(...minutes);
+    expect(await job.history()).toBe(
+      minutes
+        .slice(2)
+        .map((minute) => `${minute} failed`)
+        .join(", "),
+    );
+    expect(await job.checkpoints()).toBe(10);
     await schedule.remove();
     expect(await job.cluster.kv.count({ prefix: "" })).toBe(0);
   });
@@ -349,3 +355,12 @@ itUnderFaults(
     };
   },
 );
+
+it("does not take a date or a missing time for a request of an extra run", () =>
+  virtualCluster({ nodes: 1 }, async (world) => {
+    const schedule = world.connect("app").schedule("job", "@yearly", () => expect.unreachable());
+    for (const options of [new Date(0), { scheduledMs: undefined }]) {
+      await expect(schedule.trigger(options as never)).rejects.toThrow("scheduledMs");
+    }
+    await schedule.close();
+  }));

@@ -52,7 +52,7 @@ export async function runSchedule(positionals: readonly string[], options: Parse
       const run =
         action === "retry"
           ? schedule.retry(argument, request)
-          : schedule.trigger({ ...request, scheduledMs });
+          : schedule.trigger({ ...request, ...(scheduledMs !== undefined && { scheduledMs }) });
       return printRun(await run, options);
     },
     { session: true },

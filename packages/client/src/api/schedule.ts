@@ -87,7 +87,7 @@ export interface RetryOptions extends FencedOptions {
 
 export interface TriggerOptions extends RetryOptions {
   /** The time of a past occurrence, in ms since 1970. That occurrence runs under its own id. Default: an extra run. */
-  readonly scheduledMs?: number | undefined;
+  readonly scheduledMs?: number;
 }
 
 /** Inspects and controls a schedule from any client. */

@@ -9,7 +9,6 @@ export function failuresAfter(
   { failedRuns: before = [], consecutiveFailures, nextRecord }: ScheduleState,
   { id, scheduledMs, status, hasCheckpoint = false }: RunRecord,
   isRetry: boolean,
-  historyLimit: number,
 ): Pick<ScheduleState, "failedRuns" | "consecutiveFailures"> {
   const others = before.filter((run) => run.id !== id);
   const recent = consecutiveFailures === 0 ? [] : before.slice(-consecutiveFailures);
@@ -21,7 +20,7 @@ export function failuresAfter(
     return { failedRuns: before.map((each) => (each.id === id ? run : each)), consecutiveFailures };
   }
   return {
-    failedRuns: [...others, run].slice(-Math.min(maxFailedRuns, historyLimit)),
+    failedRuns: [...others, run].slice(-maxFailedRuns),
     consecutiveFailures: consecutiveFailures + Number(recentOthers === recent.length),
   };
 }

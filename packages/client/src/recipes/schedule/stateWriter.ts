@@ -190,7 +190,7 @@ export class StateWriter {
   /** Records the result of an active run. Unless it has completed, its checkpoint stays for a retry. */
   async finish(ended: StoredRun, result: RunResult, end?: AttemptFate): Promise<void> {
     if (result.status !== "cancelled") checkCounters(ended);
-    const { name, historyLimit } = this.#plan;
+    const { name } = this.#plan;
     const { crashesIfHit, isRunning, retryAtMs, isRetry = false, ...run } = ended;
     const isCompleted = result.status === "completed";
     const saved = isCompleted ? undefined : await this.#writes.then(() => this.lastCheckpoint(run.id, {}));
@@ -201,7 +201,7 @@ export class StateWriter {
     await this.#append(record, (state) => ({
       active: state.active.filter(({ id }) => id !== run.id),
       crashesInRow: crashesInRowAfter(state, run.id, end),
-      ...failuresAfter(state, record, isRetry, historyLimit),
+      ...failuresAfter(state, record, isRetry),
       ...(result.status !== "cancelled" && { lastRun: record }),
       ...(isCompleted && { lastCompletedMs: record.finishedMs }),
       ops: [
