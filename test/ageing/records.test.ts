@@ -1,7 +1,7 @@
 /** What recipes leave in the store, and how a full store is freed. */
 import type { Cluster } from "@quorate/client";
 import { type ClientCluster, listAlarms } from "@quorate/client/internal";
-import { describeQuotaUses } from "@quorate/protocol";
+import { describeQuotaUses, recordKinds } from "@quorate/protocol";
 import { virtualCluster } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 
@@ -175,8 +175,15 @@ it.each([
   ["mail", "mail"],
   ["it's $(reboot)", `'it'\\''s $(reboot)'`],
   ["-x", "-- -x"],
-])("the command that frees the queue %j is safe to paste", (queue, word) => {
+])("the command that shows the queue %j is safe to paste", (queue, word) => {
   expect(describeQuotaUses([{ kind: "messages", queue, bytes: 1 }])).toContain(
-    `(quorate queue purge ${word} all)`,
+    `(quorate queue list ${word} counts`,
   );
 });
+
+it.each(recordKinds)(
+  "the advice for a store that is full of %s records does not delete them by key",
+  (kind) => {
+    expect(describeQuotaUses([{ kind, queue: "", bytes: 1 }])).not.toContain("quorate delete");
+  },
+);

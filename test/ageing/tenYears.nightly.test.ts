@@ -44,7 +44,7 @@ async function expectLevel(deployment: Deployment): Promise<Measurement> {
 
   expect.soft(ten.storeBytes, "the bytes of the store").toBeLessThan(1.02 * five.storeBytes);
   expect.soft(ten.series.length, "the number of series").toBeLessThan(1.02 * five.series.length);
-  // A limit on the number of series would hide these. Dead letters stay for two weeks.
+  // A limit on the number of series would hide these.
   const stale = ten.series.filter((series) => Number(/round(\d+)/.exec(series)?.[1]) < cluster.round - 2);
   expect.soft(stale.slice(0, 5), "series of names that are no longer used").toEqual([]);
   expect.soft(grownCollections(five, ten, deployment.nodes)).toEqual([]);

@@ -3,11 +3,14 @@ import { deferred } from "@quorate/base";
 import type { Cluster, Lease } from "@quorate/client";
 import { expect } from "vitest";
 import { resigning } from "../harness/simulated/leases.ts";
+import { useAndLeave } from "../harness/simulated/tenant.ts";
 
 export const dayMs = 86_400_000;
 
 const failure = "The work has failed.";
 const ignored = { onError() {} };
+/** Shorter than a round, so that no dead letter is about to expire when the store is measured. */
+const expiring = { deadLetterRetentionMs: 7 * dayMs };
 const unhealthy = { healthCheck: { check: () => false }, ...ignored };
 
 function fail(): never {
@@ -97,14 +100,14 @@ export const uses: Record<string, (a: Cluster, b: Cluster, name: string) => Prom
     await b.schedule(name).remove();
   },
   async queue(a, b, name) {
-    await using queue = a.queue(name);
+    await using queue = a.queue(name, expiring);
     const retried = deferred();
     queue.process((message) => {
       if (message.body === "dead") return message.fail("It stays as a dead letter.");
       if (message.body === "retried") return message.attempt === 1 ? fail() : retried.resolve();
     }, ignored);
     for (const body of ["dead", "done", "retried"]) {
-      await b.queue(name).send(body, { deduplicationId: body, orderingKey: name });
+      await b.queue(name).send(body, { deduplicationId: body, orderingKey: body });
     }
     await retried.promise;
     await b.queue(name).send("cancelled", { deduplicationId: name, delayMs: dayMs });
@@ -116,7 +119,7 @@ export const uses: Record<string, (a: Cluster, b: Cluster, name: string) => Prom
   },
   async mail(a, _b, name) {
     await a.queue("mail").send("later", { deduplicationId: name, orderingKey: name, delayMs: 20 * dayMs });
-    await a.queue("mail").send("dead");
+    await a.queue("mail", expiring).send("dead");
   },
   async shards(a, b, name) {
     const started = deferred();
@@ -159,6 +162,12 @@ export const uses: Record<string, (a: Cluster, b: Cluster, name: string) => Prom
       .namespace(`${name}/`)
       .kv.put("key", 1, { ttlMs: 30 * dayMs });
     await a.kv.increment(`expiring/${name}`, { ttlMs: dayMs });
+  },
+  async tenant(a, b, name) {
+    const prefix = `tenants/${name}/`;
+    await useAndLeave(a.namespace(prefix));
+    await b.namespace(prefix).remove();
+    expect(await b.namespace(prefix).usage()).toBe(0);
   },
   async unhealthy(a, _b, name) {
     const worker = a.queue(name).process(() => {}, unhealthy);

@@ -100,7 +100,11 @@ covers<Q.Cluster>("a client", (client) => client, cluster, [
   "noteDisposal",
   "exportedMetrics",
 ]);
-covers("a namespace", (client, name) => client.namespace(`${name}/`), recipes);
+covers("a namespace", (client, name) => client.namespace(`${name}/`), {
+  ...recipes,
+  usage: [o],
+  remove: [o],
+});
 covers("a node", (_, __, world) => world.node("n1").node, {
   status: [],
   waitUntilReady: [o],

@@ -47,6 +47,22 @@ function watch(cluster: RealCluster, ...args: readonly string[]): Watching {
 }
 
 describe("the store's commands", () => {
+  it("measure a namespace, and remove it unless its work is running", async () => {
+    await using cluster = await RealCluster.start({ size: 1 });
+    const tenant = (await cluster.client()).namespace("t/");
+    const run = (...args: string[]) => quorate(cluster, ["namespace", ...args]);
+    await tenant.queue("mail").send(1);
+    const bytes = await tenant.usage();
+    expect(await run("usage", "t/")).toMatchObject({ code: 0, stdout: `${bytes}\n` });
+    expect(await tenant.lock("job").run(() => run("remove", "t/"))).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('the lease "t/job"'),
+    });
+    for (const prefix of ["t", "", "quorate/"]) expect((await run("remove", prefix)).code).toBe(2);
+    expect(await run("remove", "t/", "--json")).toMatchObject({ code: 0, stdout: `{"bytes":${bytes}}\n` });
+    expect(await tenant.usage()).toBe(0);
+  });
+
   it.each([`"$@" put key "$(printf '\\377')"`, `printf '{"then":[{"get":"\\377"}]}' | "$@" txn -`])(
     "reject input that is not UTF-8: %s",
     (script) => {

@@ -1,6 +1,6 @@
 /** The rules that hold across the whole API. Each test applies one rule to all calls that it concerns. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { type Cluster, connect, defineMachine, type Lease } from "@quorate/client";
+import { type Cluster, connect, defineMachine, type Lease, type Namespace } from "@quorate/client";
 import { join } from "@quorate/node";
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import { describe, expect, it, vi } from "vitest";
@@ -40,7 +40,7 @@ describe("close()", () => {
       await world.sleep(100);
       const startMs = world.nowMs;
       const closing = cluster.close({ timeoutMs: 30_000 });
-      const late = codeOf(run(cluster.namespace("other/") as Cluster, work));
+      const late = codeOf(run(cluster.namespace("other/") as Namespace as Cluster, work));
       await rival.release();
       await closing;
       expect(world.nowMs - startMs).toBeLessThan(9_000);

@@ -104,7 +104,7 @@ const uses: Record<string, (cluster: Cluster, steps: Steps) => Promise<unknown>>
     await measure();
     await pass(5 * minuteMs);
   },
-  async "Further message that fails"(cluster, { measure, reset, pass }) {
+  async "Further message that fails"(cluster, { measure, reset }) {
     const queue = cluster.queue(text);
     await queue.send(text, { delayMs: 20 * dayMs });
     await reset();
@@ -112,8 +112,7 @@ const uses: Record<string, (cluster: Cluster, steps: Steps) => Promise<unknown>>
     await measure();
     await (await queue.receive()).fail(text);
     await measure();
-    await pass(7 * dayMs);
-    await pass(7 * dayMs);
+    await queue.purge("dead");
   },
   async "Set of one shard with a checkpoint"(cluster, { measure }) {
     const shards = cluster.shards(text, { keys: [text] });

@@ -191,6 +191,7 @@ export const commandExamples = examples<Command>({
       replace: true,
       fence: lease,
     },
+    { name, ...body, maxMessages: 9, retentionMs: 8 },
   ],
   receiveMessages: [
     {
@@ -211,6 +212,7 @@ export const commandExamples = examples<Command>({
   cancelMessage: [
     { name, message: { kind: "id", id: 3 } },
     { name, message: { kind: "deduplicationId", id: "d" }, fence: lease },
+    { name, message: { kind: "id", id: 3 }, isDone: true },
   ],
   pauseQueue: [{ name, isPaused: true, fence: lease }],
   redriveMessages: [{ name, from: 1, to: 2, fence: lease }],
@@ -237,6 +239,7 @@ export const requestExamples = examples<RequestBody>({
   upgrade: [{}],
   sessionExpiries: [{ sessions: [session, 9] }],
   keyTime: [{ key: "rate/alice" }],
+  usage: [{ prefix: "rate/" }],
   listMembers: [{}],
   changeMembers: [
     {
@@ -450,11 +453,13 @@ export const responseExamples = examples<ResponseBody>({
   announcement: [
     { term, leader: "a", configuration: 4 },
     { term, leader: "a", configuration: 4, notCurrent: true },
+    { term, leader: "a", configuration: 4, version: 2 },
   ],
   keptAlive: [{ alive: true }],
   sessionTime: [{ remainingMs: -1 }],
   sessionExpiries: [{ expiriesMs: [60_000, -1] }],
   keyTime: [{ remainingMs: 60_000 }, { remainingMs: -1 }],
+  usage: [{ bytes: 104 }],
   status: [
     {
       status: {

@@ -46,6 +46,16 @@ describe("queue", () => {
       ["a repeated attempt after a nack", "same attempt", end(20, "nack"), receive(200, 1), stored(1)],
       ["a repeated attempt after a timeout", null, receive(200, 1), count(2), stored(1)],
       ["a forgotten delivery", "2 deliveries, but 1", receive(200, 1), count(1), stored(1)],
+      ["a lost dead letter", "was lost", end(20, "dead-letter"), stored()],
+      [
+        "new counts after a redrive",
+        null,
+        end(20, "dead-letter"),
+        observe(30, "redrive", { body: 1 }),
+        receive(200, 1),
+        count(1),
+        stored(1),
+      ],
       ["a repeated attempt after a release", null, end(20, "release"), receive(30, 1), stored(1)],
       ["a message that a handler may have acked", null, observe(20, "ack", { body: 1, term: 10 }), stored()],
       [
@@ -64,6 +74,7 @@ describe("queue", () => {
     [op(0, "send", { body: 1, key: "k" }), op(7, "send", { body: 2, key: "k" }), receive(10, 1)],
     [
       ["the next message of a key after an ack", null, end(20, "ack"), second(30), stored(2)],
+      ["a message that passes a dead letter", "overtook", end(20, "dead-letter"), second(200), stored(1, 2)],
       ["two messages of a key at once", "overtook", second(30), stored(1, 2)],
       [
         "a message that passes a retry",

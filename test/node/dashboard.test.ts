@@ -205,8 +205,14 @@ it("shows an alarm only to its readers and to monitors, and its error only to it
   await cluster.roles.add("reader", { read: ["app/"] });
   const reader = String(await cluster.users.add("reader", { roles: ["reader"] }));
   const monitor = String(await cluster.users.add("monitor", { roles: ["monitor"] }));
-  await alarms(monitor).toEqual(["app/q", "other/q"].map((name) => `The queue "${name}" has a dead letter.`));
-  await alarms(reader).toEqual(['The queue "app/q" has a dead letter. secret']);
+  await alarms(monitor).toEqual(
+    ["app/q", "other/q"].map(
+      (name) => `The queue "${name}" has a dead letter (quorate queue peek ${name} dead).`,
+    ),
+  );
+  await alarms(reader).toEqual([
+    'The queue "app/q" has a dead letter (quorate queue peek app/q dead). secret',
+  ]);
   expect(await get("alarms", reader)).toMatchObject({ total: 1 });
   expect((await get("queues?prefix=app/", reader)).rows).toMatchObject([{ dead: 1, isWritable: false }]);
 });
@@ -216,7 +222,7 @@ it("pages dead letters, bounds their bodies and redrives them", async () => {
   const queue = cluster.queue("q");
   await Promise.all(Array.from({ length: 30 }, () => queue.send("b".repeat(5_000))));
   for (let at = 0; at < 30; at += 1) await (await queue.receive()).fail(`é${at}`);
-  await alarms().toEqual(['The queue "q" has 30 dead letters. é0']);
+  await alarms().toEqual(['The queue "q" has 30 dead letters (quorate queue peek q dead). é0']);
   expect(await (await fetch(`${base}/metrics`)).text()).toContain('queue_messages{name="q",state="dead"} 30');
   const first = await get<Page<MessageRow>>("messages?state=dead&prefix=q%23");
   const second = await get<Page<MessageRow>>(`messages?state=dead&prefix=q%23&cursor=${first.next}`);

@@ -206,7 +206,7 @@ it("a dead letter raises an alarm, shows its reason and is redriven", async () =
   await queue.send({ text: html });
   await (await queue.receive()).fail(`HTTP 502 ${html}`);
   await open();
-  await page.getByRole("link", { name: 'The queue "webhooks" has a dead letter.' }).click();
+  await page.getByRole("link", { name: 'The queue "webhooks" has a dead letter' }).click();
   await shows(card("Dead letters"), /HTTP 502 <img.*\{"text":"<img/s);
   await shows(card("Messages"), "Dead 1");
   expect(await page.locator("img").count()).toBe(0);

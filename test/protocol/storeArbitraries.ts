@@ -196,6 +196,7 @@ export function storeRequests({ keys, naturals, counts, ranges }: Basics): fc.Ar
     }),
     fc.record({ kind: fc.constant("watchCredit" as const), watch: naturals, consumedBytes: naturals }),
     fc.record({ kind: fc.constant("keyTime" as const), key: keys }),
+    fc.record({ kind: fc.constant("usage" as const), prefix: keys }),
     fc.record({ kind: fc.constant("sessionTime" as const), session: counts }),
     fc.record({
       kind: fc.constant("sessionExpiries" as const),
@@ -268,6 +269,7 @@ export function storeResponses(
       revision: naturals,
       count: naturals,
     }),
+    fc.record({ kind: fc.constant("usage" as const), bytes: fc.nat() }),
     fc.record({ kind: fc.constantFrom("sessionTime", "keyTime"), remainingMs: fc.integer({ min: -1 }) }),
     fc.record({
       kind: fc.constant("sessionExpiries" as const),

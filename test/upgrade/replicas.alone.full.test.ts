@@ -129,6 +129,22 @@ async function expectAllWrites(service: Service, admin: Cluster): Promise<void> 
   for (const ids of service.noted("ids")) expect(ids).toEqual(longest.slice(0, ids.length));
 }
 
+/** Has the last release store a dead letter and its successors. Returns the check for the end of the test. */
+async function storeMessages(admin: Cluster): Promise<() => Promise<void>> {
+  const queue = admin.queue("stored", { deadLetterRetentionMs: 86_400_000 });
+  const bodies = ["dead", { a: 1 }, Uint8Array.of(0, 255), "é"];
+  for (const body of bodies) await queue.send(body, { orderingKey: "key" });
+  await (await queue.receive()).fail("Planned.");
+  return async () => {
+    await queue.redrive();
+    for (const body of [...bodies.slice(1), "dead"]) {
+      const message = await queue.receive();
+      expect(message.body).toEqual(body);
+      await message.ack();
+    }
+  };
+}
+
 it(`rolls from ${lastRelease} forward, back and forward again`, { timeout: 1_200_000 }, async ({ skip }) => {
   const missing = missingHistory(lastRelease);
   skip(missing !== undefined, missing);
@@ -143,6 +159,7 @@ it(`rolls from ${lastRelease} forward, back and forward again`, { timeout: 1_200
   await service.startClient("new", root);
   const admin = await cluster.client();
   const { version } = await admin.status();
+  const expectStoredMessages = await storeMessages(admin);
   await service.expectProgress();
 
   for (const checkout of [root, released, root]) {
@@ -156,4 +173,5 @@ it(`rolls from ${lastRelease} forward, back and forward again`, { timeout: 1_200
   await service.expectProgress();
   expect(await command("status")).not.toContain("quorate upgrade");
   await expectAllWrites(service, admin);
+  await expectStoredMessages();
 });

@@ -1,6 +1,7 @@
 /**
  * Sends unique messages to one queue, some with ordering keys. Messages are received singly, in batches and by
- * `process`. Receivers acknowledge most deliveries, and return or abandon the others.
+ * `process`. Receivers acknowledge most deliveries, and return or abandon the others, or make them dead letters,
+ * which are redriven later.
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
@@ -36,7 +37,7 @@ type Delivery = Operation<{
   readonly recorded?: number;
 }>;
 
-const endings = ["ack", "nack", "release"];
+const endings = ["ack", "nack", "release", "dead-letter"];
 const options = { visibilityTimeoutMs: 1_500 };
 
 /**
@@ -56,7 +57,7 @@ function deliveriesOf(history: History): Delivery[] {
   const batches = operationsOf<Delivery["value"][]>(history, "receive-many")
     .filter(isOk)
     .flatMap((batch) => batch.value.map((value) => ({ ...batch, f: "receive", value })));
-  const handled = ["receive", "extend", "count", ...endings].flatMap((f) =>
+  const handled = ["receive", "extend", "count", "redrive", ...endings].flatMap((f) =>
     observationsOf<Delivery["value"]>(history, f).map(({ workload, client, time, value }): Delivery => {
       const type = endings.includes(f) ? "info" : "ok";
       return { workload, client, actor: `${client}, handler`, f, type, start: time, end: time, value };
@@ -85,7 +86,7 @@ function isEarly(next: Delivery, held: Delivery, operations: readonly Delivery[]
   return !isExempt && next.end < Math.min(untilMs, faults.killTimeOf(held.client), ...ends);
 }
 
-/** A message must wait for every delivery of the messages that were sent before it with the same key. */
+/** A message must wait until the messages that were sent before it with the same key are done, even dead letters. */
 function* orderViolations(
   messages: ReadonlyMap<number, readonly Delivery[]>,
   faults: Faults,
@@ -96,15 +97,13 @@ function* orderViolations(
   for (const [key, sent] of groupBy(sends, ({ value }) => value.key)) {
     const received = sent.flatMap((send) => deliveries(send).map((delivery) => ({ send, delivery })));
     for (const { send, delivery } of received) {
-      const earlier = received.find(
-        (other) =>
-          isOk(other.send) &&
-          other.send.end < send.start &&
-          isEarly(delivery, other.delivery, operations(other.send), faults),
-      );
+      const isUnfinished = (other: Delivery): boolean =>
+        !operations(other).some(({ f, start }) => f === "ack" && start <= delivery.end) ||
+        deliveries(other).some((held) => isEarly(delivery, held, operations(other), faults));
+      const earlier = sent.find((other) => isOk(other) && other.end < send.start && isUnfinished(other));
       if (earlier === undefined) continue;
-      const message = `Message ${send.value.body} overtook message ${earlier.send.value.body} of key ${key}.`;
-      const steps = [...operations(earlier.send), send].map((each) => step(each, ""));
+      const message = `Message ${send.value.body} overtook message ${earlier.value.body} of key ${key}.`;
+      const steps = [...operations(earlier), send].map((each) => step(each, ""));
       yield { message, steps: [...steps, illegalStep(delivery, message)] };
     }
   }
@@ -126,6 +125,7 @@ function* violationsOf(
   });
   const deliveries = all("receive").sort((a, b) => a.value.term - b.value.term);
   const acks = all("ack");
+  const keepsCounts = all("redrive").length === 0;
   if (all("send").length === 0 && (isStored || deliveries.length > 0)) {
     yield violation("exists, but was never sent");
   }
@@ -138,13 +138,13 @@ function* violationsOf(
     const ack = acks.find((each) => each.value.term === term && isOk(each));
     if (ack !== undefined) yield violation("was acknowledged, but has a later delivery", ack);
     const hasFailed = all("nack").some((each) => each.value.term === term && isOk(each));
-    if (next.value.attempt < attempt + Number(hasFailed) || next.value.term === term) {
+    if ((keepsCounts && next.value.attempt < attempt + Number(hasFailed)) || next.value.term === term) {
       yield violation("was delivered twice with the same attempt or term", next);
     }
     if (isEarly(next, previous, operations, faults)) yield violation("had two receivers at once", next);
   }
   const released = new Set(all("release").map(({ value }) => value.term));
-  for (const count of all("count")) {
+  for (const count of keepsCounts ? all("count") : []) {
     const { term, recorded = 0 } = count.value;
     const { length } = deliveries.filter(({ value }) => value.term <= term && !released.has(value.term));
     if (recorded < length) {
@@ -201,6 +201,16 @@ async function runWorker(jobs: Queue<number>, context: WorkerContext): Promise<n
   return handled;
 }
 
+/** A redrive resets the counts of a message, so the checker must know of each one that may have happened. */
+async function redrive(jobs: Queue<number>, { observe }: WorkerContext): Promise<number> {
+  let redriven = 0;
+  for (const { id, body } of await jobs.peek("dead")) {
+    observe("redrive", { body });
+    redriven += await jobs.redrive({ id });
+  }
+  return redriven;
+}
+
 function open(context: WorkerContext): Worker {
   const { client, worker, random, now } = context;
   const jobs = client.queue<number>("queue", options);
@@ -224,6 +234,7 @@ function open(context: WorkerContext): Worker {
       if (random.happens(0.35)) {
         return { f: random.pick(["receive", "receive-many", "process"]), value: null };
       }
+      if (random.happens(0.1)) return { f: "redrive-all", value: null };
       const key = random.happens(0.4) ? { key: `key-${random.below(4)}` } : {};
       return { f: "send", value: { body: unique(), ...key } };
     },
@@ -233,11 +244,13 @@ function open(context: WorkerContext): Worker {
       if (f === "receive") return { type: "ok", value: hold(await jobs.receive(timed)) };
       if (f === "receive-many") return { type: "ok", value: (await jobs.receiveMany(4, timed)).map(hold) };
       if (f === "process") return { type: (await runWorker(jobs, context)) > 0 ? "ok" : "fail" };
+      if (f === "redrive-all") return { type: (await redrive(jobs, context)) > 0 ? "ok" : "fail" };
       const { body, key, term } = value as Delivery["value"];
       const message = held.get(`${body}/${term}`) as QueueMessage;
       held.delete(`${body}/${term}`);
       if (f === "send") await jobs.send(body, key === undefined ? {} : { orderingKey: key });
       else if (f === "nack") await message.nack({ delayMs: random.below(300) });
+      else if (f === "dead-letter") await message.fail("A planned dead letter.");
       else await (f === "ack" ? message.ack() : message.release());
       return { type: "ok" };
     },

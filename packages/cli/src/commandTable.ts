@@ -109,6 +109,26 @@ export const commandTable: readonly CommandSpec[] = [
     example: "--history-revisions 500000",
   },
   {
+    usage: "namespace",
+    about: "Measure or delete the data of a namespace",
+    subcommands: [
+      {
+        usage: "usage <PREFIX>",
+        about: "Print the bytes of the quota that a namespace uses",
+        options: connection,
+        example: "tenants/acme/",
+      },
+      {
+        usage: "remove <PREFIX>",
+        about: "Delete the keys, messages and records of a namespace, and print their bytes",
+        exitCodes: { 1: "work of the namespace is running, or another failure" },
+        options: writing,
+        example: "tenants/acme/",
+        notes: "If the command is interrupted, run it again.",
+      },
+    ],
+  },
+  {
     usage: "queue",
     about: "Inspect and control work queues",
     subcommands: [
@@ -141,7 +161,7 @@ export const commandTable: readonly CommandSpec[] = [
         optionDescriptions: {
           at: "deliver at this date and time, such as 2030-01-31T03:00Z",
           "deduplication-id":
-            "drop the message if this ID exists, or was acknowledged in the last five minutes",
+            "drop the message if this ID exists or was acknowledged in the last five minutes; replace a dead letter",
         },
         example: "mail 42 --delay 10m",
         notes: "BODY is JSON or text. If BODY is -, it is read from standard input.",

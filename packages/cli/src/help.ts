@@ -5,7 +5,7 @@ import { commandTable } from "./commandTable.ts";
 /** The commands by task, in the order of the help. */
 const tasks: Readonly<Record<string, readonly string[]>> = {
   "First steps": ["cluster", "put", "get", "status", "sim", "demo"],
-  "Read and write keys": ["list", "watch", "delete", "txn"],
+  "Read and write keys": ["list", "watch", "delete", "txn", "namespace"],
   "Coordinate processes": ["lock", "schedule", "queue", "lease", "group", "shards", "session"],
   "Operate a cluster": ["node", "health", "ok-to-stop", "member", "transfer", "upgrade", "limits"],
   "Secure a cluster": ["cert", "user", "role"],

@@ -35,6 +35,7 @@ async function run(invocation: Invocation): Promise<number> {
     process.stdout.write(`${release}\n`);
     return exitCodes.done;
   }
+  requireOptionalPackages(invocation.command);
   return runCommand(invocation);
 }
 
@@ -43,9 +44,9 @@ async function printCompletion(shell: string | undefined): Promise<number> {
   return exitCodes.done;
 }
 
-async function runCommand(invocation: Extract<Invocation, { command: unknown }>): Promise<number> {
-  const { command, options, positionals } = invocation;
-  requireOptionalPackages(command);
+type CommandCall = Extract<Invocation, { command: unknown }>;
+
+async function runCommand({ command, options, positionals }: CommandCall): Promise<number> {
   switch (command) {
     case "node":
       return (await import("./node/command.ts")).runNode(options);
@@ -98,6 +99,8 @@ async function runCommand(invocation: Extract<Invocation, { command: unknown }>)
       return (await import("./commands/schedule.ts")).runSchedule(positionals, options);
     case "group":
       return (await import("./commands/group.ts")).runGroup(positionals, options);
+    case "namespace":
+      return (await import("./commands/namespace.ts")).runNamespace(positionals, options);
     case "queue":
       return (await import("./commands/queue.ts")).runQueue(positionals, options);
     case "shards":

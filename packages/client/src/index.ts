@@ -46,6 +46,7 @@ export type {
   MemberList,
   Namespace,
   NodeReport,
+  PrefixedNamespace,
   SessionCloseOptions,
   SessionInfo,
   SessionListOptions,

@@ -1,10 +1,12 @@
 /** Implements `cluster.namespace` by prefixing the arguments of the client's public methods. */
 import { invalidArgument, isRecord } from "@quorate/base";
-import type { Namespace } from "./api/cluster.ts";
+import { recipeRoot } from "@quorate/protocol";
+import type { Namespace, PrefixedNamespace } from "./api/cluster.ts";
 import type { LeaseInfo, LeaseStore } from "./api/lease.ts";
 import { mapAsync } from "./iterators.ts";
 import { KeyPrefix, prefixedStore } from "./kv/prefixedStore.ts";
 import type { NamespacePorts } from "./kv/store.ts";
+import type { NamespaceData } from "./namespaceData.ts";
 import { checkOptions } from "./options.ts";
 
 type Scoped = Omit<Namespace, "namespace">;
@@ -15,10 +17,10 @@ type Recipe = (names: Names, ...rest: unknown[]) => unknown;
  * Adds the `namespace` method. Every member of `root` except `kv`, `lease`, `once` and `listSchedules` must be a
  * function whose first argument is a name.
  */
-export function withNamespaces(ports: NamespacePorts, root: Scoped): Namespace {
+export function withNamespaces(ports: NamespacePorts, root: Scoped, dataOf: NamespaceData): Namespace {
   const { kv, lease, once, listSchedules, ...recipes } = root;
-  const namespace = (parent: string, text: string): Namespace => {
-    requirePrefix(text);
+  const namespace = (parent: string, text: string): PrefixedNamespace => {
+    requirePrefix(parent, text);
     const prefix = new KeyPrefix(parent + text);
     const prefixed = Object.entries(recipes).map(([method, recipe]): [string, Recipe] => [
       method,
@@ -27,6 +29,7 @@ export function withNamespaces(ports: NamespacePorts, root: Scoped): Namespace {
     return {
       ...recipes,
       ...Object.fromEntries(prefixed),
+      ...dataOf(parent + text),
       kv: prefixedStore(ports, kv, prefix),
       lease: prefixedLeases(lease, prefix),
       once: (key, work, options) => once(prefix.add(key), work, options),
@@ -41,11 +44,17 @@ export function withNamespaces(ports: NamespacePorts, root: Scoped): Namespace {
   return { ...root, namespace: (text) => namespace("", text) };
 }
 
-function requirePrefix(text: string): void {
+function requirePrefix(parent: string, text: string): void {
   if (typeof text !== "string") {
     throw invalidArgument(`A namespace prefix must be a string, but has type ${typeof text}.`);
   }
   if (text === "") throw invalidArgument("The namespace prefix is empty.");
+  if (parent === "" && text.startsWith(recipeRoot)) {
+    throw invalidArgument(
+      `The namespace prefix ${JSON.stringify(text)} would contain the records of all recipes, which are below ` +
+        `"${recipeRoot}". Put a prefix of your own before it, as in ${JSON.stringify(`tenants/${text}`)}.`,
+    );
+  }
   if (/[\p{L}\p{M}\p{N}]$/u.test(text)) {
     throw invalidArgument(
       `The namespace prefix ${JSON.stringify(text)} must end with a separator, as in ${JSON.stringify(`${text}/`)}. ` +

@@ -44,6 +44,6 @@ function fullError(command: Command, result: CommandResult): QuorateError | unde
   return new QuorateError(
     "QUOTA_EXCEEDED",
     `The queue ${JSON.stringify(textOfByteString(command.name))} is full: it has ${result.messages} messages, and ` +
-      `maxMessages is ${command.maxMessages}. Receive messages, purge dead letters, or raise maxMessages.`,
+      `maxMessages is ${command.maxMessages}. Add workers, redrive its dead letters, or raise maxMessages.`,
   );
 }

@@ -4,7 +4,7 @@ import {
   listOf,
   oneOf,
   positive,
-  quotedForShell,
+  shellArguments,
   struct,
   type ValueOf,
 } from "@quorate/base/pure";
@@ -40,32 +40,33 @@ export const maxQuotaUses = 3;
 /** The largest uses of the quota, largest first. */
 export const quotaUses = listOf(quotaUse, maxQuotaUses, 0);
 
-const deleting = (kind: string): string => `quorate delete --prefix ${recipeKey(kind, "")}`;
+const listing = (kind: string): string => `quorate list ${recipeKey(kind, "")} shows them`;
 
+/** No remedy deletes the records of work, because that work would then be lost or run again. */
 const descriptions: Readonly<Record<QuotaUseKind, readonly [subject: string, remedy: string]>> = {
-  keys: ["the application's keys", "quorate delete --prefix <prefix>"],
+  keys: ["the application's keys", "quorate namespace usage <prefix> measures a part of them"],
   leases: ["leases", "quorate lease list shows them"],
   messages: ["queues", "quorate queue list shows them"],
   otherRecords: ["other records of recipes", "quorate list quorate/ shows them"],
-  once: [
-    "the results of once()",
-    `${deleting("once")}<prefix>, which lets that work run again; shorten retentionMs for new results`,
+  once: ["the results of once()", `${listing("once")}; shorten retentionMs for new results`],
+  checkpoint: ["checkpoints", `${listing("checkpoint")}; call lease.deleteCheckpoint() after finished work`],
+  run: [
+    "the history of schedules",
+    "lower historyLimit; the next runs then delete old records, except the last ten failures",
   ],
-  checkpoint: [
-    "checkpoints",
-    `${deleting("checkpoint")}<prefix>, which makes that work start over; call lease.deleteCheckpoint() after new work`,
+  queue: ["deduplication ids", "they stay as long as their messages, and then for deduplicationWindowMs"],
+  schedule: ["the state of schedules", "quorate schedule list shows them; remove the unused ones"],
+  control: [
+    "the expressions and checkpoints of schedules",
+    "quorate schedule list shows them; remove the unused ones",
   ],
-  run: ["the history of schedules", `${deleting("run")}; lower historyLimit for new runs`],
-  queue: ["deduplication ids", deleting("queue")],
-  schedule: ["the state of schedules", "quorate schedule remove <name>"],
-  control: ["the expressions and checkpoints of schedules", "quorate schedule remove <name>"],
-  shards: ["shard sets and their checkpoints", "call remove() on a set"],
-  barrier: ["barriers that are set", deleting("barrier")],
+  shards: ["shard sets and their checkpoints", "call remove() on an unused set"],
+  barrier: ["barriers that are set", `${listing("barrier")}; call remove() on an unused one`],
 };
 
 function describeQueue(name: string): readonly [subject: string, remedy: string] {
-  const word = `${name.startsWith("-") ? "-- " : ""}${quotedForShell(name)}`;
-  return [`the queue ${JSON.stringify(name)}`, `quorate queue purge ${word} all`];
+  const remedy = `quorate queue list ${shellArguments(name)} counts its messages; add workers, or redrive its dead letters`;
+  return [`the queue ${JSON.stringify(name)}`, remedy];
 }
 
 /** Returns the sentences that name each use and the way to free it. */

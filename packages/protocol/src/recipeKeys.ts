@@ -36,3 +36,30 @@ export function headroomShare(key: string): number {
   // The history and the checkpoints of schedules can be large, so they must leave room for the other records.
   return ["run", "control"].some((kind) => key.startsWith(recipeKey(kind, ""))) ? 0.5 : 1;
 }
+
+/** The kinds whose keys or leases have the form KIND/NAME#PART, so that NAME cannot contain the separator. */
+const kindsWithParts = [
+  "barrier",
+  "control",
+  "double-barrier",
+  "group",
+  "queue",
+  "run",
+  "schedule",
+  "shards",
+];
+/** The kinds whose NAME is that of a lease, which may be the lease of another recipe. */
+const kindsOfLeases = ["attempts", "checkpoint", "wait"];
+
+/** Returns the prefixes of the lease names of a namespace. The first is that of its own names. */
+export function leasePrefixesOf(namespace: string): string[] {
+  // With the separator, a prefix would select the parts of a recipe outside of the namespace.
+  const kinds = namespace.includes(recipeSeparator) ? ["once"] : ["once", ...kindsWithParts];
+  return [namespace, ...kinds.map((kind) => recipeKey(kind, namespace))];
+}
+
+/** Returns the prefixes of all keys of a namespace, including the records of its recipes. */
+export function keyPrefixesOf(namespace: string): string[] {
+  const prefixes = leasePrefixesOf(namespace);
+  return [...prefixes, ...kindsOfLeases.flatMap((kind) => prefixes.map((prefix) => recipeKey(kind, prefix)))];
+}

@@ -88,6 +88,7 @@ function kindOf(kind: RequestBody["kind"]): RequestKind | undefined {
       return "write";
     case "get":
     case "keyTime":
+    case "usage":
     case "list":
     case "queryMachine":
     case "getLease":

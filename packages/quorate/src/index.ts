@@ -119,6 +119,7 @@ export {
   type PagesOptions,
   type Participant,
   type Permissions,
+  type PrefixedNamespace,
   type ProcessOptions,
   type ProgressEvent,
   type PutEvent,

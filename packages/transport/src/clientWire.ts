@@ -164,7 +164,7 @@ export function validateClientHello(hello: Hello): Negotiated {
 export function serverHello(
   node: string,
   clusterId?: string,
-  announcement?: Announcement,
+  announcement?: Partial<Announcement>,
   seesOtherCluster = false,
 ): Hello {
   return {
@@ -175,6 +175,7 @@ export function serverHello(
     ...(announcement?.leader && { term: String(announcement.term), leader: announcement.leader }),
     ...(announcement?.configuration && { configuration: String(announcement.configuration) }),
     ...(announcement?.notCurrent && { "not-current": "1" }),
+    ...(announcement?.version && { version: String(announcement.version) }),
     ...(seesOtherCluster && { "other-cluster": "1" }),
   };
 }
@@ -188,6 +189,7 @@ export function announcementIn(hello: Hello): Announcement {
     leader,
     configuration: readCount(configuration) ?? 0,
     ...(hello["not-current"] !== undefined && { notCurrent: true }),
+    ...(hello.version !== undefined && { version: readCount(hello.version) }),
   };
 }
 

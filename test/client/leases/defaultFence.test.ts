@@ -96,6 +96,7 @@ test("every kind of write is refused, unless it has fence: false", async (_, a, 
   const writes: ((options: { fence?: false }) => Promise<unknown>)[] = [
     (options) => a.kv.put("k", 1, options),
     (options) => a.namespace("n/").kv.put("k", 1, options),
+    (options) => a.namespace("n/").remove(options),
     (options) => a.kv.putSequential("k/", 1, options),
     (options) => a.kv.increment("k", options),
     (options) => a.kv.update("k", () => 5, options),

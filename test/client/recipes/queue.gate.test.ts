@@ -190,9 +190,8 @@ scenario("delivers the messages of an ordering key one at a time, in order", asy
   expect(others).toMatchObject([{ body: "b1" }]);
   await a1?.nack({ delayMs: 300 });
   expect(await queue.tryReceive()).toBeUndefined();
-  await (await queue.receive()).fail("bad");
+  await (await queue.receive()).ack();
   const a2 = await queue.receive();
-  await queue.redrive();
   expect([a2.body, await queue.tryReceive()]).toEqual(["a2", undefined]);
   await a2.ack();
   expect(await queue.receiveMany(9)).toMatchObject([{ body: "a3" }]);

@@ -36,6 +36,7 @@ const levels: Record<string, Level> = {
   cancelAcquire: "user",
   get: "read",
   keyTime: "read",
+  usage: "read",
   list: "read",
   watch: "read",
   getLease: "read",

@@ -9,6 +9,7 @@ import {
   type MessageState,
   maxFailedWorkers,
   messageStates,
+  noRetentionMs,
 } from "@quorate/protocol";
 import { createRandom } from "@quorate/sim-cluster/random";
 import { expect, it } from "vitest";
@@ -78,7 +79,12 @@ interface Item {
   readonly ownId: string | undefined;
   /** See `Model.stateOf`. */
   state: Exclude<MessageState, "heldBack">;
+  /** The message ends with its delivery. If `isDone`, it still has its deduplication id. */
   isReplaced?: boolean;
+  isDone?: boolean;
+  keepsPlace?: boolean;
+  /** What the sender and the latest receiver have chosen, or 0. */
+  retentionsMs: [number, number];
   /** The places in the queue and among the messages of the key. */
   place: number;
   keyPlace: number;
@@ -108,6 +114,7 @@ function countFailure(item: Item): void {
 class Model {
   items: Item[] = [];
   isPaused = false;
+  version = 1;
   nowMs = 0;
   /** Stands in for the revision. */
   step = 0;
@@ -115,12 +122,14 @@ class Model {
   readonly acked = new Map<string | undefined, number>();
 
   ownerOf(ownId: string | undefined): Item | undefined {
-    return this.items.find((item) => ownId !== undefined && item.ownId === ownId && !item.isReplaced);
+    return this.items.find(
+      (item) => ownId !== undefined && item.ownId === ownId && (item.isDone || !item.isReplaced),
+    );
   }
 
   stateOf(item: Item): MessageState {
     const isBefore = (other: Item) =>
-      other.state !== "dead" &&
+      (other.state !== "dead" || other.keepsPlace) &&
       other.key === item.key &&
       (other.keyPlace - item.keyPlace || other.id - item.id) < 0;
     return item.state === "ready" && item.key !== undefined && this.items.some(isBefore)
@@ -139,9 +148,19 @@ class Model {
     return ready.find((item) => !isForOthers(item) && (!last(item) || item === ready.find(last)));
   }
 
-  move(item: Item, state: Item["state"], forMs = state === "dead" ? retentionMs : Infinity): void {
-    Object.assign(item, { state, dueMs: this.nowMs + forMs });
-    if (item.isReplaced && state !== "inFlight") this.items = this.items.filter((other) => other !== item);
+  move(item: Item, state: Item["state"], forMs = Infinity): void {
+    const keptMs = state === "dead" ? Math.max(...item.retentionsMs) || Infinity : forMs;
+    Object.assign(item, {
+      state,
+      dueMs: this.nowMs + keptMs,
+      keepsPlace: item.keepsPlace || (state === "dead" && this.version > 1),
+    });
+    if (item.isReplaced && state !== "inFlight") this.end(item, item.isDone);
+  }
+
+  end(item: Item, isDone = false): void {
+    if (isDone && item === this.ownerOf(item.ownId)) this.acked.set(item.ownId, item.id);
+    this.items = this.items.filter((other) => other !== item);
   }
 
   retry(item: Item, delayMs: number): void {
@@ -167,8 +186,7 @@ class Model {
   }
 
   settle(item: Item, answer: string, delayMs: number): void {
-    if (answer === "ack" && item.ownId !== undefined && !item.isReplaced) this.acked.set(item.ownId, item.id);
-    if (answer === "ack") this.items = this.items.filter((other) => other !== item);
+    if (answer === "ack") this.end(item, true);
     else if (answer === "release") {
       item.attempts -= 1;
       if (delayMs > 0) this.retry(item, delayMs);
@@ -205,26 +223,41 @@ const sendStep: Step = (fixture, model, random) => {
   const key = random.pick([undefined, undefined, "a", "b"]);
   const delayMs = random.pick([undefined, undefined, 500]);
   const ownId = random.pick([undefined, undefined, ...ownIds]);
-  const replace = random.happens(0.7);
+  const replace = random.happens(0.5);
   const deduplication = ownId === undefined ? undefined : { id: ownId, windowMs: 1e9 };
+  const keptMs = model.version > 1 ? random.pick([undefined, undefined, 5_000, 30_000]) : undefined;
   const result = fixture.run({
     ...send,
+    retentionMs: keptMs,
     orderingKey: key,
     delayMs,
     deduplication,
     ...(replace && { replace }),
   });
   const earlier = model.ownerOf(ownId);
-  const original = replace ? undefined : (earlier?.id ?? model.acked.get(ownId));
+  const replaces = replace || (earlier?.state === "dead" && model.version > 1);
+  const original = replaces ? undefined : (earlier?.id ?? model.acked.get(ownId));
   if (original !== undefined) return expect(result).toMatchObject({ id: original, duplicate: true });
   const hasRoom = earlier !== undefined || model.items.length < send.maxMessages;
   expect(result).toMatchObject(hasRoom ? { kind: "messageSent", duplicate: false } : { kind: "queueFull" });
   if (result.kind !== "messageSent") return;
   model.acked.delete(ownId);
-  if (earlier?.state === "inFlight") earlier.isReplaced = true;
+  if (earlier?.state === "inFlight") Object.assign(earlier, { isReplaced: true, isDone: false });
   else model.items = model.items.filter((item) => item !== earlier);
-  const places = { place: model.step, keyPlace: model.step };
+  const hasFailed = earlier?.keepsPlace || (earlier?.state !== "dead" && earlier?.failedBy !== undefined);
+  const isCorrection =
+    model.version > 1 &&
+    hasFailed &&
+    earlier.state !== "inFlight" &&
+    earlier.key !== undefined &&
+    (key ?? earlier.key) === earlier.key;
+  const places = {
+    place: model.step,
+    keyPlace: model.step,
+    ...(isCorrection && { key: earlier.key, keyPlace: earlier.keyPlace, keepsPlace: true }),
+  };
   const item = { id: result.id, key, ownId, ...places, attempts: 0, crashes: 0, crashesInRow: 0 } as Item;
+  item.retentionsMs = [keptMs ?? 0, 0];
   model.move(item, delayMs ? "delayed" : "ready", delayMs);
   model.items.push(item);
 };
@@ -234,14 +267,17 @@ const receiveStep: Step = (fixture, model, random) => {
   const max = random.pick([1, 4]);
   const term = fixture.log.state.revision + 1;
   const workers = fixture.sessions.filter(() => random.happens(0.7));
-  const messages = model
-    .receive(max, term, session, workers)
-    .map(({ id, attempts, crashesInRow: inRow }) => ({
-      id,
-      attempt: attempts,
-      ...(inRow > 0 && { crash: { inRow } }),
-    }));
-  expect(fixture.run({ ...receive, max, workers }, session)).toMatchObject({
+  const keptMs = random.pick([retentionMs, 0]);
+  const items = model.receive(max, term, session, workers);
+  for (const item of items) item.retentionsMs[1] = keptMs;
+  const messages = items.map(({ id, attempts, crashesInRow: inRow }) => ({
+    id,
+    attempt: attempts,
+    ...(inRow > 0 && { crash: { inRow } }),
+  }));
+  expect(
+    fixture.run({ ...receive, max, workers, retentionMs: keptMs || noRetentionMs }, session),
+  ).toMatchObject({
     messages,
     term: messages[0] ? term : 0,
   });
@@ -270,6 +306,14 @@ const innocentStep: Step = (fixture, model, random) => {
   model.move(item, "inFlight", visibilityTimeoutMs);
 };
 
+const lateSuccessStep: Step = (fixture, model, random) => {
+  const item = model.items[random.below(2 * model.items.length + 1)];
+  if (!item?.term || model.version === 1) return;
+  fixture.run({ kind: "cancelMessage", name, message: { kind: "id", id: item.id }, isDone: true });
+  if (item.state !== "inFlight") model.end(item, true);
+  else Object.assign(item, { isDone: item.isDone || !item.isReplaced, isReplaced: true });
+};
+
 const timeStep: Step = (fixture, model, random) => {
   const ms = random.pick([300, 1_200, 1_200, 10_200]);
   fixture.pass(ms);
@@ -292,7 +336,7 @@ const operatorStep: Step = (fixture, model, random) => {
     for (const item of model.items.filter((each) => each.state === "dead")) {
       Object.assign(item, {
         place: model.step,
-        keyPlace: model.step,
+        keyPlace: item.keepsPlace ? item.keyPlace : model.step,
         attempts: 0,
         crashes: 0,
         crashesInRow: 0,
@@ -337,38 +381,49 @@ const steps = [
   answerStep,
   answerStep,
   innocentStep,
+  lateSuccessStep,
   timeStep,
   operatorStep,
 ];
 
-itWithSeeds("behaves like the model, also after a restore", { count: 4, sizes: [1_500] }, (seed, length) => {
-  const fixture = new Fixture();
-  const model = new Model();
-  const random = createRandom(seed, "queues");
-  const { state } = fixture.log;
-  for (; model.step < length; model.step += 1) {
-    const view = model.step % 7 === 0 ? viewOf(state) : undefined;
-    const hash = view && hashState(view);
-    random.pick(steps)(fixture, model, random);
-    const stored = messageStates.map(
-      (each) => peekMessages(state, { name, state: each, from: 0, limit: 99 }).messages,
-    );
-    const expected = messageStates.map((each) => model.items.filter((item) => model.stateOf(item) === each));
-    const text = (lists: (readonly { id: number; attempts: number }[])[]) =>
-      JSON.stringify(lists, ["id", "attempts", "crashes"]);
-    expect(text(stored), `step ${model.step}`).toBe(text(expected));
-    for (const id of ownIds) {
-      expect(selectMessage(state, name, { kind: "deduplicationId", id })?.id).toBe(model.ownerOf(id)?.id);
+itWithSeeds(
+  "behaves like the model, also after an upgrade and a restore",
+  { count: 4, sizes: [1_500] },
+  (seed, length) => {
+    const fixture = new Fixture();
+    const model = new Model();
+    const random = createRandom(seed, "queues");
+    const { state } = fixture.log;
+    for (; model.step < length; model.step += 1) {
+      const view = model.step % 7 === 0 ? viewOf(state) : undefined;
+      const hash = view && hashState(view);
+      if (model.step === Math.floor(length / 3)) {
+        model.version = 2;
+        fixture.run({ kind: "raiseVersion", leaderTerm: 1, version: 2, release: "0.2.0" });
+      }
+      random.pick(steps)(fixture, model, random);
+      const stored = messageStates.map(
+        (each) => peekMessages(state, { name, state: each, from: 0, limit: 99 }).messages,
+      );
+      const expected = messageStates.map((each) =>
+        model.items.filter((item) => model.stateOf(item) === each),
+      );
+      const text = (lists: (readonly { id: number; attempts: number }[])[]) =>
+        JSON.stringify(lists, ["id", "attempts", "crashes"]);
+      expect(text(stored), `step ${model.step}`).toBe(text(expected));
+      for (const id of ownIds) {
+        expect(selectMessage(state, name, { kind: "deduplicationId", id })?.id).toBe(model.ownerOf(id)?.id);
+      }
+      expect(state.bytes === 0).toBe(model.items.length + model.acked.size === 0 && !model.isPaused);
+      expect(Math.max(...model.items.map(({ attempts }) => attempts))).toBeLessThanOrEqual(maxAttempts);
+      if (view === undefined) continue;
+      const copy = restoredCopy(state);
+      expect([hashState(view), hashState(copy)]).toEqual([hash, hashState(state)]);
+      expect(comparableDigest(copy)).toEqual(comparableDigest(state));
+      if (random.happens(0.3)) Object.assign(state, copy);
     }
-    expect(state.bytes === 0).toBe(model.items.length + model.acked.size === 0 && !model.isPaused);
-    expect(Math.max(...model.items.map(({ attempts }) => attempts))).toBeLessThanOrEqual(maxAttempts);
-    if (view === undefined) continue;
-    const copy = restoredCopy(state);
-    expect([hashState(view), hashState(copy)]).toEqual([hash, hashState(state)]);
-    expect(comparableDigest(copy)).toEqual(comparableDigest(state));
-    if (random.happens(0.3)) Object.assign(state, copy);
-  }
-});
+  },
+);
 
 it("ends a delay although the wall clock is set back, and no delivery because it jumps forward", () => {
   const fixture = new Fixture();

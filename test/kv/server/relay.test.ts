@@ -74,6 +74,13 @@ describe("a client behind a load balancer", () => {
     expect((await admin.kv.get("app/k"))?.value).toBe(1);
   });
 
+  it("learns the cluster version, without which a message would lose its retention", async () => {
+    await using client = outside({ secret });
+    await client.queue("q", { deadLetterRetentionMs: 1 }).send(1);
+    await (await client.queue("q").receive()).fail("Planned.");
+    await until("the dead letter has expired", async () => (await client.queue("q").stats()).dead === 0);
+  });
+
   it("cannot reach anything but members", async () => {
     const dialing = websocketNetwork({ secret }).dial(
       balancer,

@@ -100,3 +100,8 @@ export type Steps<Result = void> = Generator<void, Result, void>;
 export function quotedForShell(word: string): string {
   return /^[\w./:=-]+$/.test(word) ? word : `'${word.replace(/'/g, "'\\''")}'`;
 }
+
+/** Returns the arguments of a suggested command, so that neither the shell nor the command misreads one. */
+export function shellArguments(...words: readonly string[]): string {
+  return `${words.some((word) => word.startsWith("-")) ? "-- " : ""}${words.map(quotedForShell).join(" ")}`;
+}

@@ -1,17 +1,17 @@
 import { isUtf8 } from "node:buffer";
 import { readFileSync } from "node:fs";
-import { afterEffect, errorCode, errorText, QuorateError } from "@quorate/base";
+import { errorText, QuorateError } from "@quorate/base";
 import type {
   ChangeEvent,
   KeySet,
   KeyValue,
-  KeyValueStore,
   Page,
   Txn,
   Value,
   WatchOptions,
   WriteOptions,
 } from "@quorate/client";
+import { deleteKeys } from "@quorate/client/internal";
 import { type Format, formats, maxKeyTtlMs, recipeRange } from "@quorate/protocol";
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
 import { choiceOption, durationOption, integerOption, textOption } from "../optionValues.ts";
@@ -157,32 +157,6 @@ export async function runDelete(positionals: readonly string[], options: ParsedO
 
 /** All keys but the records of recipes. */
 const applicationKeys: readonly KeySet[] = [{ to: recipeRange.from }, { from: recipeRange.to }];
-
-/** Deletes the keys atomically if one transaction can do so, and otherwise page by page. */
-async function deleteKeys(kv: KeyValueStore, sets: readonly KeySet[]): Promise<number> {
-  try {
-    const { results } = await kv.txn({ then: sets.map((keys) => ({ delete: keys })) });
-    return results.reduce((sum, { deleted }) => sum + deleted, 0);
-  } catch (error) {
-    if (errorCode(error) !== "TOO_LARGE") throw error;
-  }
-  let total = 0;
-  try {
-    for (const keys of sets) {
-      // The pages have no common revision, because the deletes soon push it out of the history.
-      for (let isLast = false; !isLast; ) {
-        const { entries, cursor } = await kv.list(keys, { keysOnly: true, limit: 10_000 });
-        isLast = cursor === undefined;
-        const from = entries[0]?.keyBytes;
-        const to = entries.at(-1)?.keyBytes;
-        total += await kv.deleteRange(isLast || !from || !to ? keys : { from, to });
-      }
-    }
-  } catch (error) {
-    throw total === 0 ? error : afterEffect(error, `${total} keys were already deleted.`);
-  }
-  return total;
-}
 
 export async function runList(positionals: readonly string[], options: ParsedOptions): Promise<number> {
   const [prefix = ""] = positionals;

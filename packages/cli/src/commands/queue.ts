@@ -1,7 +1,7 @@
 /** `quorate queue` inspects and controls queues. */
 import { showTime } from "@quorate/base";
 import type { MessageSelector, MessageState, Queue, QueueStats, SendOptions, Value } from "@quorate/client";
-import { type ClientCluster, listQueues } from "@quorate/client/internal";
+import { type ClientCluster, listQueues, purgeAll } from "@quorate/client/internal";
 import { type Format, isMessageId, maxKeyTtlMs } from "@quorate/protocol";
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
 import { durationOption, integerOption, textOption } from "../optionValues.ts";
@@ -47,7 +47,10 @@ export async function runQueue(positionals: readonly string[], options: ParsedOp
       if (redriven > 0 || argument === undefined) return print({ redriven }, redriven);
       throw new CommandFailure(exitCodes.notFound, `There is no dead letter ${argument}.`);
     }
-    if (action === "purge") return purge(queue, argument).then((purged) => print({ purged }, purged));
+    if (action === "purge") {
+      const purged = await (argument === "all" ? purgeAll(queue) : queue.purge(argument as MessageState));
+      return print({ purged }, purged);
+    }
     if (action === "cancel") {
       if (await queue.cancel(selector)) return print({ cancelled: true });
       throw new CommandFailure(
@@ -59,17 +62,6 @@ export async function runQueue(positionals: readonly string[], options: ParsedOp
     print({ isPaused: action === "pause" });
   });
   return exitCodes.done;
-}
-
-/** A message moves only to a later state of this list, unless a worker fails it. */
-const purgeOrder: readonly MessageState[] = ["delayed", "heldBack", "ready", "inFlight", "dead"];
-
-async function purge(queue: Queue, state: string | undefined): Promise<number> {
-  let purged = 0;
-  for (const each of state === "all" ? purgeOrder : [state as MessageState]) {
-    purged += await queue.purge(each);
-  }
-  return purged;
 }
 
 function selectorOf(id: string | undefined, deduplicationId: string | undefined): MessageSelector {

@@ -30,7 +30,7 @@ import type {
   ScheduleOptions,
 } from "./schedule.ts";
 import type { Shards, ShardsOptions } from "./shards.ts";
-import type { Json, RequestOptions, Value } from "./types.ts";
+import type { FencedOptions, Json, RequestOptions, Value } from "./types.ts";
 
 export interface NodeReport {
   /** Null for a configured endpoint that does not respond, and that belongs to no known member. */
@@ -228,6 +228,18 @@ export interface StoreSnapshot {
   content(): AsyncIterable<Uint8Array>;
 }
 
+/** The result of `namespace()`. Its methods also cover the namespaces that are nested in it. */
+export interface PrefixedNamespace extends Namespace {
+  /** Returns the bytes of the quota that the keys, messages and records of recipes of this namespace use. */
+  usage(options?: RequestOptions): Promise<number>;
+  /**
+   * Deletes the keys and messages of this namespace, and every record of its recipes. Rejects with `IN_USE`, and names
+   * the work, while one of its leases is held or one of its queues has a receiver. The operation is not atomic. If it
+   * is interrupted, call it again. `timeoutMs` applies to each of its requests.
+   */
+  remove(options?: FencedOptions): Promise<void>;
+}
+
 /** A client's view of keys, leases and recipes. The view covers either all names or only those with a given prefix. */
 export interface Namespace {
   /**
@@ -237,9 +249,9 @@ export interface Namespace {
    * refuses such a full name where it would add the prefix again.
    *
    * Throws `INVALID_ARGUMENT` unless the prefix ends with a separator, as `tenant1/` does. A separator is any character
-   * other than a letter or digit.
+   * other than a letter or digit. A prefix must not start with `quorate/`, which holds the records of all recipes.
    */
-  namespace(prefix: string): Namespace;
+  namespace(prefix: string): PrefixedNamespace;
   readonly kv: KeyValueStore;
   readonly lease: LeaseStore;
   /**

@@ -15,7 +15,10 @@ export interface QueueOptions {
   readonly maxAttempts?: number;
   /** How long a `deduplicationId` is remembered after the ack of its message. Default: 5 minutes. */
   readonly deduplicationWindowMs?: number;
-  /** How long a dead letter is kept. Default: 14 days. */
+  /**
+   * Deletes a dead letter after this time. It travels with the messages that this object sends. If the sender and the
+   * receiver both set a time, the longer one applies. Default: a dead letter stays until it is redriven or removed.
+   */
   readonly deadLetterRetentionMs?: number;
   /** At this many messages, including dead letters, `send` rejects with `QUOTA_EXCEEDED`. Default: 250,000. */
   readonly maxMessages?: number;
@@ -40,8 +43,8 @@ export interface NackOptions extends DelayOptions {
 export interface SendOptions extends DelayOptions, FencedOptions {
   /**
    * An id of at most 1,024 bytes. If another message with the same `deduplicationId` exists, or was acknowledged
-   * within the deduplication window, the new message is dropped, unless `replace` is true. `get()` and `cancel()`
-   * also accept this id.
+   * within the deduplication window, the new message is dropped, unless `replace` is true. A dead letter with this id
+   * is always replaced. `get()` and `cancel()` also accept this id.
    */
   readonly deduplicationId?: string;
   /**
@@ -57,7 +60,7 @@ export interface SendOptions extends DelayOptions, FencedOptions {
   readonly atMs?: number;
   /**
    * A key of at most 1,024 bytes. Messages with the same key are delivered in the order of their sends, and each only
-   * after the previous one was deleted or became a dead letter. Until then, a message that is due is `heldBack`.
+   * after the previous one was deleted. Until then, a message that is due is `heldBack`, also behind a dead letter.
    */
   readonly orderingKey?: string;
 }
@@ -132,15 +135,19 @@ export interface QueueMessage<Body = unknown> extends AsyncDisposable {
 }
 
 /**
- * Processes one message. The message is acknowledged if the handler returns before `message.signal` aborts, and retried
- * otherwise. The handler may instead end the delivery itself, for example with `message.fail(reason)`.
+ * Processes one message. The message is acknowledged if the handler returns, and retried if it throws. It is also
+ * retried if the handler may have returned because `message.signal` aborted. The handler may instead end the delivery
+ * itself, for example with `message.fail(reason)`.
  */
 export type QueueHandler<Body = unknown> = (message: QueueMessage<Body>) => unknown;
 
 export interface ProcessOptions<Body = unknown> {
   /** How many handlers run at a time, from 1 to 10,000. Default: 1. */
   readonly concurrency?: number;
-  /** An attempt fails with `TIMED_OUT` after this time. Pass `Infinity` for no limit. Default: 15 minutes. */
+  /**
+   * An attempt fails with `TIMED_OUT` after this time. By default there is no limit, and a handler that has run for 15
+   * minutes raises an alarm. `Infinity` turns that alarm off.
+   */
   readonly runTimeoutMs?: number;
   /** The worker receives only while this check passes. If it keeps failing, running attempts fail with `UNHEALTHY`. */
   readonly healthCheck?: HealthCheck;
@@ -242,8 +249,8 @@ export interface Queue<Body = Value> extends AsyncDisposable {
   /** Returns the oldest messages in the given state without receiving them. */
   peek(state: MessageState, options?: LimitOptions): Promise<readonly MessageInfo<Body>[]>;
   /**
-   * Moves the current dead letters to the back of the queue and resets their attempt counts. Returns the number of
-   * messages that it moved. The operation is not atomic.
+   * Moves the current dead letters to the back of the queue and resets their attempt counts. Each stays the first of
+   * its ordering key. Returns the number of messages that it moved. The operation is not atomic.
    */
   redrive(options?: RedriveOptions): Promise<number>;
   /**

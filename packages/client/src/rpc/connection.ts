@@ -170,6 +170,11 @@ export class Connection {
     return this.#closeReason;
   }
 
+  /** The cluster version. It never falls, so an outdated one is only too low. */
+  get version(): number {
+    return this.announcement.version ?? 1;
+  }
+
   /** The number of pending requests and open streams. */
   get requestsInFlight(): number {
     return this.#pending.size + this.#streams.size;

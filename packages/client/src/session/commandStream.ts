@@ -13,6 +13,7 @@ import {
   encodeBatch,
   encodeProposal,
   type Failure,
+  forVersion,
   isBatchable,
   maxBatchBytes,
   maxBatchCommands,
@@ -241,7 +242,7 @@ export class CommandStream {
   }
 
   /** Returns undefined if the call has failed instead. */
-  #encode(call: Call, { clusterId }: Connection): Uint8Array | undefined {
+  #encode(call: Call, { clusterId, version }: Connection): Uint8Array | undefined {
     const { sequence, command, context } = call;
     const ackedBelow = this.#ackedBelow;
     let after = sequence - 1;
@@ -252,7 +253,7 @@ export class CommandStream {
         if (expected !== clusterId) throw clusterChanged(expected, clusterId);
       }
       const origin = { kind: "session", session: this.#session, sequence, ackedBelow, after } as const;
-      return encodeProposal({ origin, command }, Buffer.allocUnsafe);
+      return encodeProposal({ origin, command: forVersion(command, version) }, Buffer.allocUnsafe);
     } catch (error) {
       return void this.#fail(call, error);
     }

@@ -34,13 +34,20 @@ export {
   smallImageBytes,
 } from "./hostedState.ts";
 export { canGrant } from "./leaseWaiters.ts";
-export { isNearlyFull, quotaWarning, warningShare } from "./limits.ts";
+export { bytesOfNamespace, isNearlyFull, quotaWarning, warningShare } from "./limits.ts";
 export { type Change, type History, type RevisionRecord, recordAfter } from "./mvcc/history.ts";
 export { pairOf } from "./mvcc/pairRecord.ts";
 export { defaultThresholds, type StoreThresholds } from "./mvcc/thresholds.ts";
 export { createKeyMap, createOrderedMap, type OrderedMap } from "./orderedMap.ts";
-export { nextMessage, peekMessages, receivableCount, reportOf, selectMessage } from "./queue/reads.ts";
-export { firstDeliveredTo, isFull, sizeOf } from "./queueState.ts";
+export {
+  countBehindDead,
+  nextMessage,
+  peekMessages,
+  receivableCount,
+  reportOf,
+  selectMessage,
+} from "./queue/reads.ts";
+export { firstDeliveredTo, isFull, sizeOf, stuckBytesOf } from "./queueState.ts";
 export {
   type RangeRead,
   type RangeResult,

@@ -10,14 +10,16 @@
  * still free space in a full store. They cannot share the quota, because freeing space can make them grow: the client
  * opens a session, the session stores the response, and each released lease is recorded as a past grant.
  */
-import { invariant } from "@quorate/base/pure";
+import { invariant, type Steps } from "@quorate/base/pure";
 import {
   type ByteString,
   type CommandResult,
   defaultStoreLimits,
   describeQuotaUses,
+  keyPrefixesOf,
   maxQuotaUses,
   maxRequestBytes,
+  prefixRange,
   type QuotaUse,
   type StoreLimits,
   storeLimitBounds,
@@ -25,6 +27,8 @@ import {
 import { countForbidden } from "./access/forbidden.ts";
 import { charge, exceedsShare, heldBy, sharedKeyBytes, userShare } from "./accounts.ts";
 import { compactHistory } from "./mvcc/history.ts";
+import { bytesOfTimer } from "./mvcc/keyTimers.ts";
+import { bytesOfPair } from "./mvcc/pairRecord.ts";
 import { compareKeys } from "./orderedMap.ts";
 import { queueOverheadBytes } from "./queueState.ts";
 import {
@@ -44,6 +48,7 @@ const leaseOverheadBytes = 128;
 const leaseReserveShare = 1 / 16;
 /** A warning starts when this much of a limit is in use. */
 export const warningShare = 0.8;
+const visitsPerStep = 256;
 
 /** Lowering the quota below the current size deletes nothing. The store only rejects further growth. */
 export function setLimits({ state }: ApplyContext, limits: Partial<StoreLimits>): CommandResult {
@@ -169,6 +174,25 @@ export function quotaWarning(state: StoreState): string | undefined {
     `The store uses ${Math.floor((100 * usedBytes) / quotaBytes)}% of its quota of ${quotaBytes} bytes. ` +
     `Writes that would exceed the quota are rejected. ${describeQuotaUses(largestUses(state, true))}`
   );
+}
+
+/** Returns what the keys and queues of a namespace count towards the quota. The store may change between the steps. */
+export function* bytesOfNamespace(state: StoreState, namespace: ByteString): Steps<number> {
+  const pairs = state.pairs.clone();
+  let bytes = 0;
+  let visits = 0;
+  for (const prefix of keyPrefixesOf(namespace)) {
+    for (const pair of pairs.records(prefixRange(prefix))) {
+      bytes += bytesOfPair(pair) + bytesOfTimer(pair.key, state.keyTimers.byKey.get(pair.key)?.expiry);
+      if (++visits % visitsPerStep === 0) yield;
+    }
+  }
+  for (const queue of state.queues.byName.clone().values(namespace)) {
+    if (!queue.name.startsWith(namespace)) break;
+    bytes += queueOverheadBytes + queue.bytes;
+    if (++visits % visitsPerStep === 0) yield;
+  }
+  return bytes;
 }
 
 /** Returns true if so little of the quota is free that a large write may be rejected. */

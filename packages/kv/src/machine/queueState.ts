@@ -3,7 +3,7 @@
  *
  *     send ─► (delayed ─►) ready ─► inFlight ─► deleted by ack
  *                 ▲          ▲         │
- *                 └──────────┴─────────┴─► dead ─► deleted after its retention
+ *                 └──────────┴─────────┴─► dead ─► deleted after its retention, if it has one
  *
  * A message that is due is `heldBack` instead of `ready` until it is the first of its ordering key.
  */
@@ -31,12 +31,19 @@ export interface Message {
   readonly state: MessageState;
   readonly orderingKey: ByteString | undefined;
   readonly deduplication: CommandOf<"sendMessage">["deduplication"];
-  /** Orders the messages of one `orderingKey`: the revision of the send or of the latest redrive. */
+  /** Orders the messages of one `orderingKey`: the revision of the send, or of a redrive without `keepsPlace`. */
   readonly keyRevision: number;
   /** Orders the deliveries of the queue: the revision at which the message became due. */
   readonly dueRevision: number;
   /** The limit that the sender has chosen, if any. */
   readonly maxAttempts: number | undefined;
+  /** The retention that the sender has chosen, if any. */
+  readonly retentionMs?: number | undefined;
+  /**
+   * The message is or was a dead letter, or has replaced a message that failed. It stays the first of its ordering
+   * key, and its replacement takes that place. A dead letter of cluster version 1 has given up its place.
+   */
+  readonly keepsPlace?: true | undefined;
   readonly attempts: number;
   /** How many deliveries ended without an answer. They do not count as attempts. */
   readonly crashes: number;
@@ -75,7 +82,10 @@ export interface Delivery {
   readonly maxCrashDelayMs: number;
   /** See `extendMessage`. */
   readonly isInnocent: boolean;
-  /** A later send has taken the deduplication id, so the message is deleted however this delivery ends. */
+  /**
+   * The message is deleted however this delivery ends, because a later send has taken its deduplication id, or an
+   * earlier delivery has succeeded.
+   */
   readonly isReplaced: boolean;
   /** The serial of the latest extension. */
   readonly serial: number;
@@ -88,13 +98,17 @@ export interface QueueState {
   isPaused: boolean;
   /** What the messages count towards the quota. */
   bytes: number;
+  deadBytes: number;
+  heldBackBytes: number;
+  /** The number of dead letters that hold back their key. */
+  deadKeys: number;
   /** The messages of each state, by id. The other maps are indexes of these. */
   readonly messages: Readonly<Record<MessageState, OrderedMap<number, Message>>>;
   /** The ready messages, longest wait first. One that was held back keeps its place in the order of delivery. */
   readonly readyByAge: OrderedMap<Message, undefined>;
   /** The ready messages, in the order of delivery. */
   readonly available: OrderedMap<Message, undefined>;
-  /** The messages that have an `orderingKey` and are not dead. Only the first of each key can be delivered. */
+  /** The messages with a place in the order of their `orderingKey`. Only the first of each key can be delivered. */
   readonly keyed: OrderedMap<Message, undefined>;
   /** Replaces `available` for the messages that one more crash would end. Only one of them can be in flight. */
   readonly lastChance: OrderedMap<Message, undefined>;
@@ -107,17 +121,22 @@ export interface QueueState {
   readonly inFlightBySession: OrderedMap<number, number>;
 }
 
+type Ranking = OrderedMap<readonly [bytes: number, name: ByteString], undefined>;
+
 export interface Queues {
   /** Use `mutableQueue` to modify a queue. */
   readonly byName: OrderedMap<ByteString, QueueState>;
   /** The queues that have messages, largest first. */
-  readonly bySize: OrderedMap<readonly [bytes: number, name: ByteString], undefined>;
+  readonly bySize: Ranking;
+  /** Like `bySize`, for `stuckBytesOf`. */
+  readonly byStuckBytes: Ranking;
   /** The delayed messages of all queues, earliest first. */
   readonly delayed: OrderedMap<Message, undefined>;
   /** The messages in flight of all queues. */
   readonly delivered: OrderedMap<readonly [session: number, id: number], Message>;
   /** The part of `StoreState.bytes` that belongs to queues. */
   bytes: number;
+  stuckBytes: number;
 }
 
 interface Store {
@@ -135,17 +154,19 @@ export const queueOverheadBytes = 2_048;
 export function createQueues(): Queues {
   const delayed: Queues["delayed"] = createOrderedMap(byTime);
   const delivered: Queues["delivered"] = createOrderedMap((a, b) => a[0] - b[0] || a[1] - b[1]);
-  const bySize: Queues["bySize"] = createOrderedMap((a, b) => b[0] - a[0] || compareKeys(a[1], b[1]));
-  return { byName: createKeyMap(), bySize, delayed, delivered, bytes: 0 };
+  const ranking = (): Ranking => createOrderedMap((a, b) => b[0] - a[0] || compareKeys(a[1], b[1]));
+  const rankings = { bySize: ranking(), byStuckBytes: ranking() };
+  return { byName: createKeyMap(), ...rankings, delayed, delivered, bytes: 0, stuckBytes: 0 };
 }
 
-export function queuesView({ byName, bySize, delayed, delivered, bytes }: Queues): Queues {
+export function queuesView({ byName, bySize, byStuckBytes, delayed, delivered, ...sizes }: Queues): Queues {
   return {
     byName: byName.clone(),
     bySize: bySize.clone(),
+    byStuckBytes: byStuckBytes.clone(),
     delayed: delayed.clone(),
     delivered: delivered.clone(),
-    bytes,
+    ...sizes,
   };
 }
 
@@ -174,12 +195,19 @@ function hashOfMessage(message: Message): number {
   others.push(message.crashesInRow, message.crashedMs, Number(message.isLastChance));
   others.push(message.maxAttempts ?? 0);
   if (delivery?.isReplaced) others.push(1);
+  if (message.keepsPlace) others.push(2);
+  if (message.retentionMs !== undefined) others.push(message.retentionMs);
   const hash = message.failedBy.reduce(mixNumber, mixNumber(message.hash, message.newSessionsFrom));
   return others.reduce(mixNumber, counts.reduce(mixNumber, hash));
 }
 
 export function sizeOf({ messages: { ready, heldBack, delayed, inFlight, dead } }: QueueState): number {
   return ready.size + heldBack.size + delayed.size + inFlight.size + dead.size;
+}
+
+/** Returns the bytes of the dead letters, and of all messages that are held back if some may be behind one of those. */
+export function stuckBytesOf({ deadBytes, deadKeys, heldBackBytes }: QueueState): number {
+  return deadBytes + (deadKeys > 0 ? heldBackBytes : 0);
 }
 
 export function isFull(queue: QueueState | undefined, maxMessages: number): queue is QueueState {
@@ -234,6 +262,9 @@ function mutableQueue(store: Store, name: ByteString): QueueState {
     generation,
     isPaused: found?.isPaused ?? false,
     bytes: found?.bytes ?? 0,
+    deadBytes: found?.deadBytes ?? 0,
+    heldBackBytes: found?.heldBackBytes ?? 0,
+    deadKeys: found?.deadKeys ?? 0,
     messages: {
       ready: copy("ready"),
       heldBack: copy("heldBack"),
@@ -279,13 +310,19 @@ export function replaceMessage(store: Store, before: Message | undefined, after:
   if (message === undefined) return;
   const queue = mutableQueue(store, message.name);
   const { name, bytes } = queue;
+  const stuckBytes = stuckBytesOf(queue);
   if (before !== undefined) index(store, queue, before, -1);
   if (after !== undefined) index(store, queue, after, 1);
-  if (queue.bytes !== bytes) {
-    store.queues.bySize.delete([bytes, name]);
-    if (queue.bytes > 0) store.queues.bySize.set([queue.bytes, name], undefined);
-  }
+  rerank(store.queues.bySize, name, bytes, queue.bytes);
+  rerank(store.queues.byStuckBytes, name, stuckBytes, stuckBytesOf(queue));
+  store.queues.stuckBytes += stuckBytesOf(queue) - stuckBytes;
   removeIfUnused(store, queue);
+}
+
+function rerank(ranking: Ranking, name: ByteString, before: number, after: number): void {
+  if (before === after) return;
+  ranking.delete([before, name]);
+  if (after > 0) ranking.set([after, name], undefined);
 }
 
 function lineOf({ isLastChance, failedBy }: Message): "available" | "retries" | "lastChance" {
@@ -326,13 +363,17 @@ function index(store: Store, queue: QueueState, message: Message, sign: 1 | -1):
     const count = (queue.inFlightBySession.get(delivery.session) ?? 0) + sign;
     update(queue.inFlightBySession, delivery.session, count, Math.sign(count));
   }
-  if (state !== "dead" && message.orderingKey !== undefined) update(queue.keyed, message, undefined, sign);
+  const hasPlace = state === "dead" ? message.keepsPlace : message.orderingKey !== undefined;
+  if (hasPlace) update(queue.keyed, message, undefined, sign);
   if (timer !== undefined) update(timer.dueMs === 0 ? pending : running, timer, undefined, sign);
   if (state === "inFlight" && lineOf(message) === "lastChance") queue.lastChanceInFlight += sign;
   addToDigest(store.digest, hashOfMessage(message), sign);
   const bytes = sign * bytesOfMessage(message);
   queue.bytes += bytes;
   countBytes(store, bytes);
+  if (state === "heldBack") queue.heldBackBytes += bytes;
+  if (state === "dead") queue.deadBytes += bytes;
+  if (state === "dead" && hasPlace) queue.deadKeys += sign;
 }
 
 function update<Key, Value>(map: OrderedMap<Key, Value>, key: Key, value: Value, sign: number): void {

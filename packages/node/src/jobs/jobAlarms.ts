@@ -3,14 +3,15 @@
  * The node looks for alarms only while one of them asks.
  */
 
-import { type Clock, quotedForShell, type Steps, showTime } from "@quorate/base";
+import { type Clock, propertiesOf, type Steps, shellArguments, showTime } from "@quorate/base";
 import { describeWait, type Metric } from "@quorate/client/internal";
 import type { Guard, MachineHost } from "@quorate/kv";
-import { listPairs, peekMessages, type StoreState } from "@quorate/kv/machine";
+import { countBehindDead, listPairs, peekMessages, type StoreState } from "@quorate/kv/machine";
 import {
   attemptsIn,
   attemptsPrefix,
   type ByteString,
+  formatMessageId,
   isAhead,
   maxLeaseNameBytes,
   mayRead,
@@ -18,6 +19,8 @@ import {
   recipeKey,
   type ScheduleState,
   scheduleKey,
+  slowDeliveryKey,
+  slowHandlerMs,
   textOfByteString,
   waitIn,
   waitsPrefix,
@@ -28,8 +31,8 @@ import { parseJson, selectNames, textOf } from "./userData.ts";
 export interface Alarm {
   readonly kind: "schedule" | "queue" | "lead" | "shards";
   readonly name: string;
-  readonly problem: "failing" | "overdue" | "ahead" | "deadLetters" | "backlog" | "waiting";
-  /** Contains no data of the job except its name and the id of a run, so the `monitor` role may read it. */
+  readonly problem: "failing" | "overdue" | "ahead" | "deadLetters" | "backlog" | "slow" | "waiting";
+  /** Contains no data of the job except its name and the id of a run or message, so the `monitor` role may read it. */
   readonly message: string;
   /** Requires read permission for the job. */
   readonly error?: string | undefined;
@@ -59,6 +62,8 @@ const backlogMs = 900_000;
 const maxJobs = 25_000;
 /** The cost that one request may add to a pass. Finding a job costs 1, and so does each KiB that is parsed. */
 const budget = 5_000;
+/** Bounds the count of the messages behind the dead letters of one queue. */
+const maxCountedMessages = 10_000;
 const findingsPerStep = 100;
 /** The pause between two passes grows with the number of jobs, so that an open page costs little. */
 const pause = { minMs: 500, perJobMs: 1.5, maxMs: 15_000 };
@@ -80,7 +85,9 @@ export function scheduleAlarms(
   const alarms: Alarm[] = [];
   const failures = state.consecutiveFailures;
   if (failures > 0) {
-    const text = failures === 1 ? "failed in its last run" : `failed in its last ${failures} runs`;
+    const runs = failures === 1 ? "run" : `${failures} runs`;
+    const isLatest = state.lastRun?.status !== "completed";
+    const text = isLatest ? `failed in its last ${runs}` : "still has a failed run";
     alarms.push({
       ...alarm("failing", text + retryAdvice(name, state)),
       error: textOf(state.lastRun?.error, 500),
@@ -110,7 +117,7 @@ export function scheduleAlarms(
 function retryAdvice(name: string, { lastRun, failedRuns }: ScheduleState): string {
   const id = (lastRun?.status === "failed" ? lastRun : failedRuns?.at(-1))?.id ?? "";
   if (!id.startsWith(name) || !runIdSuffix.test(id.slice(name.length))) return "";
-  const words = `${name.startsWith("-") ? "-- " : ""}${quotedForShell(name)} ${quotedForShell(id)}`;
+  const words = shellArguments(name, id);
   return `. A trigger would start over under a new id, so continue the run instead (quorate schedule retry ${words})`;
 }
 
@@ -137,12 +144,36 @@ function queueAlarms({ store, queues }: MachineHost, key: ByteString, nowMs: num
     alarms.push({ kind: "queue", name, problem, message, error: textOfByteString(error) });
   };
   const [oldest] = peekMessages(store, { name: queue.name, state: "dead", from: 0, limit: 1 }).messages;
-  if (oldest) raise("deadLetters", dead === 1 ? "a dead letter" : `${dead} dead letters`, oldest.reason);
+  if (oldest) {
+    const command = `quorate queue peek ${shellArguments(name)} dead`;
+    raise("deadLetters", `${describeDeadLetters(store, queue.name, dead)} (${command})`, oldest.reason);
+  }
+  const slowId = slowMessageOf(store, queue.name);
+  if (slowId !== undefined) {
+    const text = `a handler that has run for ${slowHandlerMs / 60_000} min or more, with the message ${slowId}`;
+    raise("slow", text, "");
+  }
   const backlog = `a backlog of ${Math.floor(ageMs / 60_000)} min${workers > 0 ? "" : " and no workers"}`;
   if (queues.backlogMs(queue, nowMs) > (workers > 0 ? backlogMs : overdueMs)) {
     raise("backlog", backlog, queue.lastError);
   }
   return alarms;
+}
+
+function describeDeadLetters(store: StoreState, name: ByteString, dead: number): string {
+  const [letters, them] = dead === 1 ? ["a dead letter", "it"] : [`${dead} dead letters`, "them"];
+  const { count, isExact } = countBehindDead(store, name, maxCountedMessages);
+  if (count === 0) return letters;
+  const waiting = count === 1 ? "1 message waits" : `${count} messages wait`;
+  return `${letters}, and ${isExact ? "" : "at least "}${waiting} behind ${them}`;
+}
+
+/** Returns the id of the message that a worker has reported as slow, as long as that delivery lasts. */
+function slowMessageOf({ pairs, queues }: StoreState, name: ByteString): string | undefined {
+  const pair = pairs.get(slowDeliveryKey(name));
+  const { id, term } = propertiesOf(pair && parseJson(pair.value, maxStateBytes));
+  const message = typeof id === "number" ? queues.byName.get(name)?.messages.inFlight.get(id) : undefined;
+  return message !== undefined && message.delivery?.term === term ? formatMessageId(message.id) : undefined;
 }
 
 /** Takes the job from the key, because the writer of the value could claim to be any other job. */
@@ -295,7 +326,7 @@ export function alarmMetric(alarms: readonly Alarm[]): Metric {
   return {
     name: "job_alarm",
     kind: "gauge",
-    help: "1 for each job that is failing, overdue, ahead or waiting, or has dead letters or an old backlog",
+    help: "1 for each job that is failing, overdue, ahead, slow or waiting, or has dead letters or an old backlog",
     samples: [...distinct.values()].map(({ kind, name, problem }) => ({
       labels: { kind, name, problem },
       value: 1,

@@ -11,6 +11,7 @@ import {
   oneOf,
   optional,
   positive,
+  since,
   struct,
   union,
   type ValueOf,
@@ -46,6 +47,8 @@ export const deduplicationField = struct({ id: messageKeyField, windowMs: keyTtl
 export const reasonField = byteString(0, maxReasonBytes);
 export const crashDelayField = integer(0, maxKeyTtlMs);
 const maxCrashDelays = 16;
+/** From cluster version 2 on, this `retentionMs` of a receive means that the receiver has chosen none. */
+export const noRetentionMs: number = maxKeyTtlMs;
 export const bodyFields = { value: byteArray(maxMessageBytes), format: valueFormat };
 /** The keys that the sender gave a message. */
 export const messageKeyFields = {
@@ -72,6 +75,15 @@ export function isMessageId(text: unknown): boolean {
     Number(text) > 0
   );
 }
+
+/** The key whose value is a `SlowDelivery`. It expires soon after the worker stops writing it. */
+export function slowDeliveryKey(name: string): string {
+  return recipeKey("queue", name, "slow");
+}
+
+/** A delivery whose handler has no time limit, and has run for `slowHandlerMs`. */
+export type SlowDelivery = { readonly id: number; readonly term: number };
+export const slowHandlerMs = 900_000;
 
 /** Access to a queue is access to this range, which also holds the queue's deduplication ids. */
 export function queueRange(name: ByteString): KeyRange {
@@ -114,6 +126,8 @@ export const queueCommands = {
       /** The message takes the deduplication id, and the message that had it is not delivered again. */
       replace: flag,
       fence,
+      /** How long the message stays as a dead letter, unless the receiver has chosen a longer time. */
+      retentionMs: since(2, optional(keyTtlField)),
     },
   }),
   /** Takes up to `max` messages and never waits. Requires a session. */
@@ -132,6 +146,7 @@ export const queueCommands = {
       maxCrashes: positive,
       /** The limits of the random delay after the first crash in a row, the second, and so on. The last one repeats. */
       crashDelaysMs: listOf(crashDelayField, maxCrashDelays, 1),
+      /** How long a dead letter stays. See `noRetentionMs`. */
       retentionMs: keyTtlField,
       holder: holderField,
       /**
@@ -169,7 +184,16 @@ export const queueCommands = {
     opcode: 104,
     since: 1,
     access,
-    fields: { name, message: messageSelectorField, fence },
+    fields: {
+      name,
+      message: messageSelectorField,
+      fence,
+      /**
+       * An earlier delivery has succeeded too late for its ack. The deduplication id is kept as after an ack, and a
+       * message in flight is deleted however its delivery ends.
+       */
+      isDone: since(2, flag),
+    },
   }),
   pauseQueue: command({ opcode: 105, since: 1, access, fields: { name, isPaused: boolean, fence } }),
   redriveMessages: command({ opcode: 106, since: 1, access, fields: idRange }),

@@ -54,6 +54,16 @@ export type Command = CommandOf<CommandKind>;
  */
 export const latestClusterVersion: number = 2;
 
+/**
+ * Omits the fields that a cluster at `version` lacks, if the command works without them. Programs of 0.1.0 cause these
+ * fields, so they must not raise the version.
+ */
+export function forVersion(command: Command, version: number): Command {
+  if (version >= 2) return command;
+  if (command.kind === "sendMessage" && command.retentionMs) return { ...command, retentionMs: undefined };
+  return command.kind === "cancelMessage" && command.isDone ? { ...command, isDone: undefined } : command;
+}
+
 /** Not `optional`, because nearly every command has one, and a struct with optional fields is slower. */
 const predecessorField = convert(
   nonNegative,

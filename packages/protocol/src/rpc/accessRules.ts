@@ -1,6 +1,6 @@
 import { prefixRange } from "../bytes.ts";
 import { queueRange } from "../commands/queue.ts";
-import { recipeKey } from "../recipeKeys.ts";
+import { keyPrefixesOf, recipeKey } from "../recipeKeys.ts";
 import { type AccessRule, mayRead, mayWrite } from "../requirements.ts";
 import type { RequestBody } from "./requests.ts";
 
@@ -17,6 +17,7 @@ export const requestRules: RequestRules = {
   queryMachine: ({ name }) => [mayRead(name)],
   awaitMachine: ({ name }) => [mayRead(name)],
   list: ({ range }) => [mayRead(range)],
+  usage: ({ prefix }) => keyPrefixesOf(prefix).map((each) => mayRead(prefixRange(each))),
   watch: ({ range }) => [mayRead(range)],
   // `watchCredit` and `unwatch` can refer only to requests of the same connection.
   watchCredit: "user",

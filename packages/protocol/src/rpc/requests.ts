@@ -162,6 +162,8 @@ export const requestBody = union({
   sessionExpiries: { sessions: listOf(positive, maxListLimit) },
   /** Leader only. Returns the time until the key expires. */
   keyTime: { key: keyField },
+  /** A linearizable read of what the keys and queues of a namespace count towards the quota. */
+  usage: { prefix: keyField },
 });
 
 export type RequestBody = ValueOf<typeof requestBody>;

@@ -19,6 +19,7 @@ import {
   optional,
   orUndefined,
   positive,
+  since,
   struct,
   toValues,
   type UnionOf,
@@ -143,15 +144,22 @@ export const responseBody = union({
   upgraded: { version: positive },
   /**
    * Sent with id 0: when the node learns of a new leader or configuration, when it stops leading, when `notCurrent`
-   * changes, and at intervals while a request takes long. `leader` is a node id, or empty if the node knows no leader
-   * in the Raft term `term`.
+   * or the cluster `version` changes, and at intervals while a request takes long. `leader` is a node id, or empty if
+   * the node knows no leader in the Raft term `term`.
    * `configuration` is the index of the newest configuration, so that a client learns of new members.
    */
-  announcement: { term: nonNegative, leader: idField, configuration: nonNegative, notCurrent: flag },
+  announcement: {
+    term: nonNegative,
+    leader: idField,
+    configuration: nonNegative,
+    notCurrent: flag,
+    version: since(2, optional(positive)),
+  },
   /** The times are on the leader's clock, so only their order has a meaning. -1 means that the session has ended. */
   sessionExpiries: { expiriesMs: listOf(integer(-1), maxListLimit) },
   /** `remainingMs` is -1 if the key does not exist, and 2^53 - 1 if it has no TTL. */
   keyTime: { remainingMs: integer(-1) },
+  usage: { bytes: nonNegative },
 });
 
 export type ResponseBody = ValueOf<typeof responseBody>;

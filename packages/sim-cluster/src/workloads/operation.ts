@@ -37,7 +37,7 @@ export const actionWeights = {
   ranges: { fill: 8, remove: 3, list: 6, watch: 1, compact: 0.5, raise: 0.5 },
   expiry: { put: 8, increment: 2, remove: 1 },
   etcdLeases: { grant: 4, attach: 5, keepAlive: 4, revoke: 1, publish: 0.3 },
-  queues: { send: 10, receive: 8, get: 1, cancel: 1, pause: 0.5, redrive: 1, purge: 0.5 },
+  queues: { send: 10, receive: 8, work: 1, get: 1, cancel: 1, pause: 0.5, redrive: 1, purge: 0.5 },
   users: { allow: 3, restrict: 3, use: 8, fill: 1 },
   machines: { propose: 8, query: 3, deploy: 1 },
   order: { burst: 6, large: 1 },

@@ -7,6 +7,7 @@ import {
   type CommandResult,
   maxKeyTtlMs,
   type QueueRequest,
+  type RequestBody,
   type ResponseBody,
 } from "@quorate/protocol";
 import type { QueueOptions } from "../../api/queue.ts";
@@ -25,7 +26,7 @@ export interface QueueRequests {
   ): Promise<Extract<CommandResult, { kind: Kind }> & { readonly clusterId: string }>;
   /** Sends a read or a long poll to the leader. `awaitMessages` is sent for the client's session. */
   request<Kind extends ResponseBody["kind"]>(
-    body: QueueRequest,
+    body: QueueRequest | Extract<RequestBody, { kind: "usage" }>,
     expected: Kind,
     options: RequestOptions,
   ): Promise<Extract<ResponseBody, { kind: Kind }>>;

@@ -3,7 +3,7 @@
  * deadline is measured from the time at which the request was sent.
  */
 
-import { afterEffect, type Cancel, invalidArgument, onAbort, QuorateError } from "@quorate/base";
+import { afterEffect, type Cancel, errorCode, invalidArgument, onAbort, QuorateError } from "@quorate/base";
 import {
   type ByteString,
   byteStringOf,
@@ -51,10 +51,10 @@ export class Delivery<Body> implements QueueMessage<Body> {
   readonly orderingKey: string | undefined;
   readonly attempt: number;
   readonly term: number;
+  readonly #receivedMs: number;
   readonly #queue: QueueContext;
   readonly #receipt: Receipt;
   readonly #isLastChance: boolean;
-  readonly #innocentAtMs: number;
   readonly #cleanups: readonly (Cancel | undefined)[];
   /** Created on demand, because a signal and its error cost more than the rest of a delivery. */
   #controller: AbortController | undefined;
@@ -76,7 +76,7 @@ export class Delivery<Body> implements QueueMessage<Body> {
     this.#queue = queue;
     this.#receipt = receipt;
     this.#isLastChance = message.isLastChance === true;
-    this.#innocentAtMs = queue.clock.nowMs() + innocentAfterMs;
+    this.#receivedMs = queue.clock.nowMs();
     this.#cleanups = [
       queue.meter.track("in_flight"),
       onAbort(queue.closing, () => this.#end("closed")),
@@ -91,7 +91,11 @@ export class Delivery<Body> implements QueueMessage<Body> {
 
   /** The time until an extension marks the delivery as innocent. Negative once it has passed. */
   get untilInnocentMs(): number {
-    return this.#innocentAtMs - this.#queue.clock.nowMs();
+    return innocentAfterMs - this.ageMs;
+  }
+
+  get ageMs(): number {
+    return this.#queue.clock.nowMs() - this.#receivedMs;
   }
 
   get signal(): AbortSignal {
@@ -161,6 +165,31 @@ export class Delivery<Body> implements QueueMessage<Body> {
 
   async ack(options: RequestOptions = {}): Promise<void> {
     await this.#settle("ack", checkOptions("message.ack", options));
+  }
+
+  /** Like `ack()`. If the delivery has ended, it keeps the message from being delivered again instead. */
+  succeed(options: RequestOptions = {}): Promise<void> {
+    if (this.remainingMs() === 0) return this.#succeedLate(options);
+    return this.ack(options).catch((error: unknown) => {
+      if (errorCode(error) !== "STALE_TERM") throw error;
+      return this.#succeedLate(options);
+    });
+  }
+
+  /** Sends both commands at once, because the worker's next receive would otherwise take the message between them. */
+  async #succeedLate(options: RequestOptions): Promise<void> {
+    const { requests, nameBytes: name } = this.#queue;
+    const request = checkOptions("message.ack", options);
+    const [ack, cancel] = await Promise.allSettled([
+      this.#settle("ack", request),
+      requests.execute(
+        { kind: "cancelMessage", name, message: { kind: "id", id: Number(this.id) }, isDone: true },
+        "messageChanged",
+        { clusterId: this.#receipt.clusterId, ...request },
+      ),
+    ]);
+    const isDone = cancel.status === "fulfilled" && cancel.value.outcome === "done";
+    if (ack.status === "rejected" && !isDone) throw ack.reason;
   }
 
   async nack(options: NackOptions = {}): Promise<void> {

@@ -131,13 +131,13 @@ function resolveOptions(given: QueueOptions, defaultHolder: string): ResolvedQue
     visibilityTimeoutMs = 30_000,
     maxAttempts,
     deduplicationWindowMs = 300_000,
-    deadLetterRetentionMs = 14 * 86_400_000,
+    deadLetterRetentionMs = Infinity,
     maxMessages = 250_000,
     holder = defaultHolder,
   } = checkOptions("cluster.queue", given);
   requireDuration("visibilityTimeoutMs", visibilityTimeoutMs, minVisibilityTimeoutMs);
   requireDuration("deduplicationWindowMs", deduplicationWindowMs, 1);
-  requireDuration("deadLetterRetentionMs", deadLetterRetentionMs, 1);
+  if (deadLetterRetentionMs !== Infinity) requireDuration("deadLetterRetentionMs", deadLetterRetentionMs, 1);
   const limit = maxAttempts === Infinity ? Number.MAX_SAFE_INTEGER : maxAttempts;
   if (limit !== undefined && !(Number.isSafeInteger(limit) && limit >= 1)) {
     throw invalidArgument(`maxAttempts is ${maxAttempts}; it must be a positive integer or Infinity.`);
@@ -199,6 +199,7 @@ async function send(
         : { id: encodeText("deduplication id", deduplicationId), windowMs: queue.deduplicationWindowMs },
     delayMs: delayMs === 0 ? undefined : delayMs,
     atMs,
+    retentionMs: queue.deadLetterRetentionMs < Infinity ? queue.deadLetterRetentionMs : undefined,
     ...(replace && { replace }),
   } as const;
   const warnIfMistaken = replace === undefined ? queue.droppedSends.watch(command) : undefined;
@@ -350,4 +351,14 @@ async function changeAll(
   } catch (error) {
     throw changed === 0 ? error : afterEffect(error, `The call had already affected ${changed} message(s).`);
   }
+}
+
+/** A message moves only to a later state of this list, unless a worker fails it. */
+const purgeOrder: readonly MessageState[] = ["delayed", "heldBack", "ready", "inFlight", "dead"];
+
+/** Deletes the messages of every state, and returns their number. */
+export async function purgeAll(queue: Pick<Queue, "purge">, options?: FencedOptions): Promise<number> {
+  let purged = 0;
+  for (const state of purgeOrder) purged += await queue.purge(state, options);
+  return purged;
 }

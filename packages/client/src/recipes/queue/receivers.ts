@@ -4,7 +4,13 @@
  */
 
 import { AbortScope, type Cancel, errorText, microtask, onAbort, QuorateError } from "@quorate/base";
-import { maxReceiveMessages, maxRequestTimeoutMs, type ReceivedMessage, recipeKey } from "@quorate/protocol";
+import {
+  maxReceiveMessages,
+  maxRequestTimeoutMs,
+  noRetentionMs,
+  type ReceivedMessage,
+  recipeKey,
+} from "@quorate/protocol";
 import { allowanceMs } from "../../session/deadline.ts";
 import {
   crashBackoffMs,
@@ -196,7 +202,7 @@ export class Receivers {
         ...(queue.maxAttempts === undefined && { isDefault: true }),
         maxCrashes,
         crashDelaysMs,
-        retentionMs: queue.deadLetterRetentionMs,
+        retentionMs: Math.min(queue.deadLetterRetentionMs, noRetentionMs),
         holder: queue.holderBytes,
       },
       "messagesReceived",

@@ -9,6 +9,7 @@ import {
   maxBatchedItems,
   maxFailedWorkers,
   maxMessageBytes,
+  noRetentionMs,
   type queueCommands,
   type ReceivedMessage,
   receivedBytes,
@@ -52,14 +53,14 @@ export const queueHandlers: Handlers<keyof typeof queueCommands> = {
     change(context, message, { ...message, delivery: { ...message.delivery, serial, isInnocent }, timer });
     return done;
   },
-  cancelMessage(context, { name, message: selector }) {
+  cancelMessage(context, { name, message: selector, isDone }) {
     const message = selectMessage(context.state, name, selector);
     // The next send must not be dropped, even if the cancel came after the ack.
     if (message === undefined && selector.kind === "deduplicationId") {
       removePair(context, markerOf(context.state, name, selector.id).key);
     }
-    if (message === undefined || message.state === "inFlight") return missed;
-    change(context, message, undefined);
+    if (message === undefined || (message.state === "inFlight" && !isDone)) return missed;
+    change(context, message, replaced(message), isDone);
     return done;
   },
   pauseQueue(context, { name, isPaused }) {
@@ -100,11 +101,13 @@ function change(context: ApplyContext, before: Message, wanted: Message | undefi
   if (after !== undefined || before.deduplication === undefined) return;
   const marker = markerOf(state, before.name, before.deduplication.id);
   if (ownerOf(marker) !== before.id) return;
-  if (isAck) writePair(context, claimOf(marker, before.id, before.deduplication.windowMs));
+  // A replaced delivery that still has its id was ended by the success of an earlier one.
+  const isDone = isAck || (state.version >= 2 && before.delivery?.isReplaced);
+  if (isDone) writePair(context, claimOf(marker, before.id, before.deduplication.windowMs));
   else removePair(context, marker.key);
 }
 
-/** Holds back a ready message unless it is the first of its ordering key. A send or redrive is always the last. */
+/** Holds back a ready message if another message is the first of its ordering key. */
 function behindKey({ state }: ApplyContext, message: Message): Message {
   const first = message.state === "ready" ? firstOfKey(state, message) : undefined;
   return first === undefined || first.id === message.id ? message : { ...message, state: "heldBack" };
@@ -136,7 +139,11 @@ function due(context: ApplyContext, message: Message, delayMs: number = 0): Mess
 
 /** The retention runs on the key clock, so that a wrong wall clock cannot delete anything. */
 function dead(context: ApplyContext, message: Message, { retentionMs }: Delivery): Message {
-  return { ...due(context, message), state: "dead", timer: timerOf(context, message, retentionMs) };
+  const letter: Message = { ...due(context, message), state: "dead" };
+  if (context.state.version < 2) return { ...letter, timer: timerOf(context, message, retentionMs) };
+  const chosenMs = Math.max(message.retentionMs ?? 0, retentionMs === noRetentionMs ? 0 : retentionMs);
+  const timer = chosenMs === 0 ? undefined : timerOf(context, message, chosenMs);
+  return { ...letter, timer, keepsPlace: message.orderingKey === undefined ? undefined : true };
 }
 
 function sendMessage(context: ApplyContext, command: CommandOf<"sendMessage">): CommandResult {
@@ -145,7 +152,8 @@ function sendMessage(context: ApplyContext, command: CommandOf<"sendMessage">): 
   const marker = deduplication && markerOf(state, name, deduplication.id);
   const owner = marker && ownerOf(marker);
   const earlier = owner === undefined ? undefined : findMessage(state, name, owner);
-  if (owner !== undefined && !command.replace) {
+  const replaces = command.replace || (earlier?.state === "dead" && state.version >= 2);
+  if (owner !== undefined && !replaces) {
     return { kind: "messageSent", id: owner, duplicate: true, ...(earlier && scheduleOf(earlier)) };
   }
   const queue = state.queues.byName.get(name);
@@ -153,7 +161,7 @@ function sendMessage(context: ApplyContext, command: CommandOf<"sendMessage">): 
   if (earlier === undefined && isFull(queue, command.maxMessages)) {
     return { kind: "queueFull", messages: sizeOf(queue) };
   }
-  const message = newMessage(context, queue?.name ?? name, command);
+  const message = newMessage(context, queue?.name ?? name, command, earlier);
   const claim = marker && claimOf(marker, message.id);
   const freedBytes = earlier === undefined || earlier.state === "inFlight" ? 0 : bytesOfMessage(earlier);
   const otherBytes = (queue ? 0 : queueOverheadBytes) + (claim ? growthOf(state, claim) : 0);
@@ -168,8 +176,15 @@ function sendMessage(context: ApplyContext, command: CommandOf<"sendMessage">): 
   return { kind: "messageSent", id: message.id, duplicate: false };
 }
 
-function newMessage(context: ApplyContext, name: ByteString, command: CommandOf<"sendMessage">): Message {
-  const { value, format, orderingKey, deduplication, maxAttempts, atMs = 0 } = command;
+function newMessage(
+  context: ApplyContext,
+  name: ByteString,
+  command: CommandOf<"sendMessage">,
+  earlier: Message | undefined,
+): Message {
+  const { value, format, deduplication, maxAttempts, retentionMs, atMs = 0 } = command;
+  const corrected = earlier && isCorrection(context, command, earlier) ? earlier : undefined;
+  const { orderingKey } = corrected ?? command;
   const id = context.state.revision + 1;
   return {
     name,
@@ -180,9 +195,11 @@ function newMessage(context: ApplyContext, name: ByteString, command: CommandOf<
     state: atMs > context.timeMs ? "delayed" : "ready",
     orderingKey,
     deduplication,
-    keyRevision: id,
+    keyRevision: corrected?.keyRevision ?? id,
     dueRevision: id,
     maxAttempts,
+    retentionMs,
+    keepsPlace: corrected && true,
     attempts: 0,
     crashes: 0,
     crashesInRow: 0,
@@ -195,6 +212,14 @@ function newMessage(context: ApplyContext, name: ByteString, command: CommandOf<
     delivery: undefined,
     timer: undefined,
   };
+}
+
+/** True if a send takes the place of a failed message in the order of its key, even if the send omits that key. */
+function isCorrection({ state }: ApplyContext, send: CommandOf<"sendMessage">, earlier: Message): boolean {
+  const { orderingKey, keepsPlace, failedBy } = earlier;
+  if (state.version < 2 || orderingKey === undefined || earlier.state === "inFlight") return false;
+  const hasFailed = keepsPlace ?? (earlier.state !== "dead" && failedBy.length > 0);
+  return hasFailed && (send.orderingKey ?? orderingKey) === orderingKey;
 }
 
 /** A delivery runs to its end. Any other message is deleted at once. */
@@ -310,7 +335,8 @@ function redriveMessages(context: ApplyContext, range: CommandOf<"redriveMessage
   const found = all?.getRange(range.from, to, true, maxBatchedItems + 1) ?? [];
   const batch = found.slice(0, maxBatchedItems);
   for (const [, message] of batch) {
-    change(context, message, due(context, { ...message, ...untried, keyRevision: entryRevision(context) }));
+    const keyRevision = message.keepsPlace ? message.keyRevision : entryRevision(context);
+    change(context, message, due(context, { ...message, ...untried, keyRevision }));
   }
   return { kind: "messagesChanged", count: batch.length, next: found[maxBatchedItems]?.[0] ?? 0, to };
 }

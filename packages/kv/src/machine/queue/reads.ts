@@ -55,6 +55,26 @@ export function keysOf(message: Message): Pick<MessageReport, "orderingKey" | "d
   };
 }
 
+/** Counts the messages that wait behind dead letters. It stops after `maxVisits` messages, and is then too low. */
+export function countBehindDead(
+  { queues }: Store,
+  name: ByteString,
+  maxVisits: number,
+): { readonly count: number; readonly isExact: boolean } {
+  const queue = queues.byName.get(name);
+  let count = 0;
+  let visits = 0;
+  for (const letter of queue?.messages.dead.values() ?? []) {
+    if (++visits > maxVisits) return { count, isExact: false };
+    for (const message of letter.keepsPlace ? (queue?.keyed.keys(letter) ?? []) : []) {
+      if (message.orderingKey !== letter.orderingKey) break;
+      if (++visits > maxVisits) return { count, isExact: false };
+      if (message.id !== letter.id) count += 1;
+    }
+  }
+  return { count, isExact: true };
+}
+
 interface Receiver {
   readonly session: number;
   /** See `receiveMessages`. */

@@ -11,6 +11,7 @@ import {
   byteString,
   type Field,
   type Fields,
+  flag,
   integer,
   listOf,
   nonNegative,
@@ -18,6 +19,7 @@ import {
   optional,
   orUndefined,
   positive,
+  since,
   struct,
 } from "@quorate/base/pure";
 import {
@@ -531,6 +533,8 @@ export const messageFields: Fields<StoredMessage> = {
   keyRevision: positive,
   dueRevision: positive,
   maxAttempts: orUndefined(positive),
+  retentionMs: since(2, optional(keyTtlField)),
+  keepsPlace: since(2, flag),
   attempts: integer(0, maxStartRevision),
   crashes: integer(0, maxStartRevision),
   crashesInRow: integer(0, maxStartRevision),

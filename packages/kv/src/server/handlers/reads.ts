@@ -1,7 +1,14 @@
 import { QuorateError, type Steps } from "@quorate/base";
-import { hasSelection, type RequestBody, type ResponseBody, singleKeyRange } from "@quorate/protocol";
+import {
+  type ByteString,
+  hasSelection,
+  type RequestBody,
+  type ResponseBody,
+  singleKeyRange,
+} from "@quorate/protocol";
 import type { RaftNode, ReadPoint } from "@quorate/raft";
 import {
+  bytesOfNamespace,
   getPair,
   listPairs,
   type RangeResult,
@@ -51,6 +58,10 @@ function* finishRead(
   responseOf: (page: RangeResult) => ResponseBody,
 ): Steps<ResponseBody> {
   return responseOf(yield* steps);
+}
+
+export function* readUsage(store: StoreState, namespace: ByteString): Steps<ResponseBody> {
+  return { kind: "usage", bytes: yield* bytesOfNamespace(store, namespace) };
 }
 
 function futureRevision(wanted: number, present: number, isLocal: boolean): QuorateError {

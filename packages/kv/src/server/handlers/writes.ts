@@ -32,6 +32,7 @@ import type { MachineHost } from "../stateMachine.ts";
 import type { Leadership } from "../tasks/leadership.ts";
 import { unknownWorkers } from "../tasks/queueLines.ts";
 import type { RequestContext } from "./context.ts";
+import { deadLetterRefusal } from "./deadLetters.ts";
 import { diskRefusal } from "./diskSpace.ts";
 import { MachineGate } from "./machines.ts";
 import { WriteBatcher } from "./writeBatcher.ts";
@@ -177,7 +178,8 @@ export class WriteRequests {
       return;
     }
     // Check the disks only now, because the writes that were ahead of this one may have filled them.
-    const noSpace = diskRefusal(host.store, node, proposal, bytes.length);
+    const noSpace =
+      diskRefusal(host.store, node, proposal, bytes.length) ?? deadLetterRefusal(host.store, command);
     if (noSpace !== undefined) {
       settle(this.#ifLeader(noSpace));
       return;

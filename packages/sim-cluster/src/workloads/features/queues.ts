@@ -9,7 +9,6 @@ import {
   type CommandResult,
   decodeUtf8,
   formatMessageId,
-  type MessageSelector,
   type ReceivedMessage,
 } from "@quorate/protocol";
 import type { SimulatedClient } from "../../cluster/client.ts";
@@ -24,6 +23,7 @@ const options = {
   maxAttempts: 3,
   maxMessages: 20,
   deduplicationWindowMs: 86_400_000,
+  deadLetterRetentionMs: 86_400_000,
 };
 
 interface Message {
@@ -35,7 +35,11 @@ interface Message {
   /** The delay or visibility timeout during which nobody may receive the message. */
   hidden: Timer | undefined;
   isDead: boolean;
-  /** A later send has taken the deduplication id of this delivery. */
+  /** From cluster version 2 on, a dead letter keeps its place, and so do its redrive and its replacement. */
+  keepsPlace?: boolean;
+  /** The place among the messages of its ordering key. */
+  readonly place: number;
+  /** The message ends with this delivery, because of a later send or the success of an earlier delivery. */
   isReplaced?: boolean;
   /** The session of the latest delivery. */
   session?: number;
@@ -47,7 +51,7 @@ interface Message {
 
 export class Queues implements Feature<"queues"> {
   readonly expectedErrors: readonly string[] = ["LEASE_LOST", "STALE_TERM"];
-  /** The messages that the queue must hold by id, in the order of their sends and redrives. */
+  /** The messages that the queue must hold, by id. */
   readonly #messages = new Map<number, Message>();
   readonly #bodies = new Map<number, number>();
   readonly #acked = new Set<number>();
@@ -58,6 +62,7 @@ export class Queues implements Feature<"queues"> {
     { readonly message: QueueMessage<number>; readonly sinceMs: number }
   >();
   #isPaused = false;
+  #places = 0;
   /** When the leader proposed the latest command, on its wall clock and since the start of the run. */
   #proposedMs = 0;
   readonly #context: FeatureContext;
@@ -95,6 +100,14 @@ export class Queues implements Feature<"queues"> {
         await (answer === "fail" ? message.fail("poison") : message.ack());
       }
     }
+  }
+
+  /** The handler ignores its signal, so it succeeds even after its time limit or the loss of its delivery. */
+  async work(client: SimulatedClient, random: DeterministicRandom): Promise<void> {
+    const handler = (): Promise<unknown> => sleep(client.processClock, random.pick([0, 700]));
+    const worker = queueOf(client).process(handler, { runTimeoutMs: 500, onError() {} });
+    await sleep(client.processClock, 300);
+    await worker.close();
   }
 
   /** The read must find the message that had the id before the call, unless that has changed since. */
@@ -141,7 +154,7 @@ export class Queues implements Feature<"queues"> {
     if ("name" in logged.command && logged.command.name === name) this.#record(logged);
     const queue = store.queues.byName.get(name);
     const keys = new Set<string | undefined>();
-    for (const [id, message] of this.#messages) {
+    for (const [id, message] of this.#inOrder()) {
       const isDead = queue?.messages.dead.has(id) === true;
       if (message.term > 0 && !queue?.messages.inFlight.has(id)) {
         // The deliveries of a dead process have no time left.
@@ -156,11 +169,11 @@ export class Queues implements Feature<"queues"> {
         }
         countFailure(message);
         message.attempts -= 1;
-        Object.assign(message, { term: 0, isDead: ++message.crashes === maxCrashes });
+        this.#endDelivery(message, ++message.crashes === maxCrashes);
         if (message.isReplaced && this.#messages.delete(id)) continue;
       }
       assert(isDead === message.isDead, `message ${id} is ${isDead ? "a" : "no"} dead letter`);
-      if (isDead) continue;
+      if (isDead && !message.keepsPlace) continue;
       const isBehind = message.orderingKey !== undefined && keys.has(message.orderingKey);
       const wrongState = isBehind ? "ready" : "heldBack";
       assert(queue?.messages[wrongState].has(id) !== true, `message ${id} is wrongly ${wrongState}`);
@@ -170,14 +183,29 @@ export class Queues implements Feature<"queues"> {
     assert(size === this.#messages.size, `the queue has ${size} messages instead of ${this.#messages.size}`);
   }
 
-  /** A worker must get every message that is not a dead letter. */
+  /** A worker must get every message. */
   async finish(client: SimulatedClient): Promise<void> {
     const { nowMs, until } = this.#context;
     const sinceMs = nowMs();
     await queueOf(client).resume();
     const worker = queueOf(client).process((message) => this.#received(message, sinceMs), { concurrency: 4 });
-    await until(() => [...this.#messages.values()].every(({ isDead }) => isDead));
+    while (this.#messages.size > 0) {
+      await queueOf(client).redrive();
+      await until(() => this.#messages.size === 0 || this.#inOrder().some(([, { isDead }]) => isDead));
+    }
     await worker.close();
+  }
+
+  #inOrder(): [number, Message][] {
+    return [...this.#messages].sort(([, one], [, other]) => one.place - other.place);
+  }
+
+  #endDelivery(message: Message, isDead: boolean): void {
+    Object.assign(message, {
+      term: 0,
+      isDead,
+      keepsPlace: message.keepsPlace || (isDead && this.#context.store.version >= 2),
+    });
   }
 
   #received(message: QueueMessage<number>, sinceMs: number): void {
@@ -201,7 +229,7 @@ export class Queues implements Feature<"queues"> {
       for (const each of result.messages) this.#delivered(each, result.term, session, command.workers ?? []);
     }
     if (result.kind === "messageChanged" && command.kind === "cancelMessage") {
-      this.#cancelled(command.message, result.outcome !== "missed");
+      this.#cancelled(command, result.outcome !== "missed");
     }
     if (result.kind === "messageChanged" && "id" in command) {
       this.#changed(command, result.outcome !== "missed");
@@ -222,17 +250,19 @@ export class Queues implements Feature<"queues"> {
           newestWorker: -1,
           hidden: undefined,
           isDead: false,
+          place: message.keepsPlace ? message.place : ++this.#places,
         });
       }
     }
   }
 
   #sent(command: CommandOf<"sendMessage">, result: CommandResult): void {
-    const { assert } = this.#context;
+    const { assert, store } = this.#context;
     const { value, orderingKey, deduplication, delayMs, replace } = command;
     const latest = (deduplication && this.#deduplicated.get(deduplication.id)) ?? 0;
     const earlier = this.#messages.get(latest);
-    const original = !replace && (earlier !== undefined || this.#acked.has(latest)) ? latest : undefined;
+    const replaces = replace || (earlier?.isDead && store.version >= 2);
+    const original = !replaces && (earlier !== undefined || this.#acked.has(latest)) ? latest : undefined;
     const isFull =
       original === undefined && earlier === undefined && this.#messages.size >= options.maxMessages;
     assert(
@@ -248,7 +278,7 @@ export class Queues implements Feature<"queues"> {
     if (deduplication !== undefined) this.#deduplicated.set(deduplication.id, id);
     this.#bodies.set(id, Number(decodeUtf8(value)));
     this.#messages.set(id, {
-      orderingKey,
+      ...this.#placeOf(orderingKey, earlier),
       attempts: 0,
       crashes: 0,
       failedBy: [],
@@ -257,6 +287,20 @@ export class Queues implements Feature<"queues"> {
       hidden: this.#delay(delayMs),
       isDead: false,
     });
+  }
+
+  /** The replacement of a message that has failed takes its place, unless it names another key. */
+  #placeOf(
+    orderingKey: string | undefined,
+    earlier?: Message,
+  ): Pick<Message, "orderingKey" | "place" | "keepsPlace"> {
+    const hasFailed =
+      earlier?.term === 0 && (earlier.keepsPlace || (!earlier.isDead && earlier.failedBy.length > 0));
+    const isSameKey =
+      earlier?.orderingKey !== undefined && (orderingKey ?? earlier.orderingKey) === earlier.orderingKey;
+    return hasFailed && isSameKey && this.#context.store.version >= 2
+      ? { orderingKey: earlier.orderingKey, place: earlier.place, keepsPlace: true }
+      : { orderingKey, place: ++this.#places };
   }
 
   #delivered(
@@ -273,9 +317,10 @@ export class Queues implements Feature<"queues"> {
     );
     if (message === undefined) return;
     const { orderingKey, hidden, attempts, failedBy, newestWorker } = message;
-    const first = [...this.#messages.values()].find(
-      (each) => each.orderingKey === orderingKey && !each.isDead,
-    );
+    const [, first] =
+      this.#inOrder().find(
+        ([, each]) => each.orderingKey === orderingKey && (!each.isDead || each.keepsPlace),
+      ) ?? [];
     assert(
       orderingKey === undefined || first === message,
       `message ${id} overtakes one with its ordering key`,
@@ -302,15 +347,19 @@ export class Queues implements Feature<"queues"> {
     });
   }
 
-  #cancelled(selector: MessageSelector, isAccepted: boolean): void {
+  #cancelled({ message: selector, isDone }: CommandOf<"cancelMessage">, isAccepted: boolean): void {
     const id = selector.kind === "id" ? selector.id : (this.#deduplicated.get(selector.id) ?? 0);
-    const isValid = this.#messages.get(id)?.term === 0;
+    const message = this.#messages.get(id);
+    const isValid = message !== undefined && (message.term === 0 || isDone === true);
     this.#context.assert(
       isAccepted === isValid,
       `a cancel of ${id} is wrongly ${isValid ? "refused" : "accepted"}`,
     );
-    if (isValid) this.#messages.delete(id);
-    if (selector.kind === "deduplicationId") this.#acked.delete(id);
+    if (isValid && isDone) this.#acked.add(id);
+    if (isValid && message.term > 0) message.isReplaced = true;
+    else if (isValid) this.#messages.delete(id);
+    // The id of a delivery in flight stays.
+    if (selector.kind === "deduplicationId" && !this.#messages.has(id)) this.#acked.delete(id);
   }
 
   #changed(command: CommandOf<"extendMessage" | "settleMessage">, isAccepted: boolean): void {
@@ -328,7 +377,8 @@ export class Queues implements Feature<"queues"> {
     }
     const { answer, delayMs } = command;
     const isDead = answer === "fail" || (answer === "nack" && message.attempts >= options.maxAttempts);
-    Object.assign(message, { term: 0, hidden: this.#delay(delayMs), isDead });
+    this.#endDelivery(message, isDead);
+    message.hidden = this.#delay(delayMs);
     if (answer === "nack") countFailure(message);
     if (answer === "release") message.attempts -= 1;
     if (answer === "ack" && this.#messages.delete(command.id)) this.#acked.add(command.id);
