@@ -97,6 +97,7 @@ const cluster: Calls<Q.Cluster> = {
 covers<Q.Cluster>("a client", (client) => client, cluster, [
   "stop",
   "drain",
+  "returnsEarly",
   "noteDisposal",
   "exportedMetrics",
 ]);

@@ -407,7 +407,8 @@ it.each(["inline", "worker"] as const)(
     await using embedded = await join({ id: "a", listen: "ws://127.0.0.1:0", isolation });
     await using client = connect({ endpoints: [embedded.node.address] });
     await embedded.node.waitUntilReady();
-    const scoped = Object.keys(client.namespace("a/"));
+    const { usage, remove, ...shared } = client.namespace("a/");
+    const scoped = Object.keys(shared);
     const others =
       "close compact health machine members metrics onSessionLost raiseRevision roles sessions setLimits skipGracePeriod snapshot status transferLeadership upgrade users";
     const members = [...scoped, ...others.split(" ")].sort();

@@ -133,13 +133,19 @@ function queue(application: Application): Recipe {
     failed: async () => (await dead()).map(({ body }) => body),
     async check() {
       const expected = [...sent];
-      await application.eventually("each message is handled or becomes a dead letter", 360_000, async () => {
-        const letters = await dead();
-        for (const letter of letters) expect(letter.reason, letter.body).toBeTruthy();
-        const isOpen = (body: string) =>
-          application.unit(body).doneMs < 0 && !letters.some((each) => each.body === body);
-        return expected.filter(isOpen).join() || true;
-      });
+      await application.eventually(
+        "each message is handled, is dead or waits for a dead one",
+        360_000,
+        async () => {
+          const letters = await dead();
+          for (const letter of letters) expect(letter.reason, letter.body).toBeTruthy();
+          const isKeyBlocked = letters.some(({ orderingKey }) => orderingKey !== undefined);
+          const parked = [...letters, ...(isKeyBlocked ? await control.peek("heldBack") : [])];
+          const isOpen = (body: string) =>
+            application.unit(body).doneMs < 0 && !parked.some((each) => each.body === body);
+          return expected.filter(isOpen).join() || true;
+        },
+      );
     },
   };
 }
