@@ -143,10 +143,7 @@ export class Cache<T> implements KeyValueCache<T> {
       signal.throwIfAborted();
       const isReached =
         revision === undefined
-          ? await this.#currentTest(() => ({
-              signal: options.signal,
-              timeoutMs: Math.max(1, call.remainingMs),
-            }))
+          ? await this.#currentTest(() => ({ signal: options.signal, timeoutMs: call.remainingMs }))
           : () => this.revision >= revision;
       while (!isReached() && !signal.aborted && call.ended === undefined) await this.#changed.wait(call);
       signal.throwIfAborted();

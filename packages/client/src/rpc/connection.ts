@@ -18,7 +18,6 @@ import {
 import {
   type Announcement,
   longPollKinds,
-  maxRequestTimeoutMs,
   type Request,
   type RequestBody,
   type ResponseBody,
@@ -272,7 +271,7 @@ export class Connection {
       if (this.#due === 0) this.#disarmIdleTimer();
       this.#pending.set(id, { finish });
       this.#due += due;
-      this.#outgoing.push({ id, timeoutMs: Math.min(context.remainingMs, maxRequestTimeoutMs), body });
+      this.#outgoing.push({ id, timeoutMs: context.remainingMs, body });
       this.#outgoingBytes += bytes;
       cancelEnd = context.onEnd(() => {
         const attempt = this.#cancel(id);

@@ -90,9 +90,9 @@ export class CallContext extends AbortScope {
     else this.#clock.defer(() => this.end({ kind: "timedOut", timeoutMs: this.timeoutMs }));
   }
 
-  /** The time until the deadline. It is at least 1, so that it is always a valid timeout. */
+  /** The time until the deadline. It is always a valid timeout, even if rounding would exceed the longest one. */
   get remainingMs(): number {
-    return Math.max(1, Math.ceil(this.deadlineMs - this.#clock.nowMs()));
+    return Math.min(maxRequestTimeoutMs, Math.max(1, Math.ceil(this.deadlineMs - this.#clock.nowMs())));
   }
 
   /** Ends the context without calling its listeners. */
