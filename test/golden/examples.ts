@@ -116,6 +116,11 @@ export const commandExamples = examples<Command>({
         { kind: "list", ...page },
       ],
     },
+    {
+      compares: [],
+      onSuccess: [{ kind: "put", key, value, format: "bytes", keepFormat: true }],
+      onFailure: [],
+    },
   ],
   openSession: [{ ttlMs: 1_200 }, { ttlMs: 1_200, lifeline: "12-ab", clientId: "cd" }, { ttlMs: Infinity }],
   closeSession: [{ session }],

@@ -70,7 +70,7 @@ function operations({ keys, values, formats, ranges, counts }: Basics): fc.Arbit
   );
   return fc.array(
     fc.oneof(
-      withOptional(put, { alias, previous: yes, keepValue: yes, keepSession: yes }),
+      withOptional(put, { alias, previous: yes, keepValue: yes, keepSession: yes, keepFormat: yes }),
       fc.record({ kind: fc.constant("delete" as const), key: keys, previous: yes }),
       fc.tuple(put, extension).map(([each, more]) => ({ ...each, ...more })),
       fc.record(

@@ -41,6 +41,9 @@ export interface Backend {
   readonly store: {
     readonly revision: number;
     readonly bytes: number;
+    /** The cluster version. */
+    readonly version: number;
+    readonly pairs: { record(key: string): Pick<StoredKeyValue, "format"> | undefined };
     readonly access: { readonly users: { readonly size: number } };
   };
   /** Every watch of the account that is caught up has been sent all changes up to `deliveredRevision`. */

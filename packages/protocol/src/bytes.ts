@@ -40,11 +40,12 @@ export const afterAllKeys = "\u0100";
 declare const TextEncoder: new () => { encode(text: string): Uint8Array };
 declare const TextDecoder: new (
   label: string,
-  options: { ignoreBOM: boolean },
+  options: { ignoreBOM: boolean; fatal?: boolean },
 ) => { decode(bytes: Uint8Array): string };
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+const strictDecoder = new TextDecoder("utf-8", { ignoreBOM: true, fatal: true });
 const nonAscii = /[\u0080-\uffff]/;
 
 /**
@@ -75,6 +76,15 @@ export function textOfByteString(key: ByteString): string {
 /** Returns whether the bytes are valid UTF-8. */
 export function isUtf8(key: ByteString): boolean {
   return utf8ByteString(textOfByteString(key)) === key;
+}
+
+/** Like `decodeUtf8`, but returns undefined if the bytes are not valid UTF-8. */
+export function exactText(bytes: Uint8Array): string | undefined {
+  try {
+    return strictDecoder.decode(bytes);
+  } catch {
+    return undefined;
+  }
 }
 
 const sharedBytes = 65_536;

@@ -10,6 +10,7 @@ export * from "./commands/results.ts";
 export * from "./commands/session.ts";
 export * from "./commands/table.ts";
 export * from "./commands/txn.ts";
+export * from "./formats.ts";
 export * from "./jobs.ts";
 export * from "./limits.ts";
 export * from "./quotaUse.ts";

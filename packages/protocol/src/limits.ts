@@ -15,6 +15,9 @@ export const maxRangeBoundBytes: number = maxKeyBytes + 1;
 /** 1.5 MiB, which is the size limit of a request in etcd. */
 export const maxValueBytes = 1_572_864;
 
+/** Limits the recursion, so that the size of the call stack does not determine whether a value is accepted. */
+export const maxJsonDepth = 1_000;
+
 /** Ten years. */
 export const maxKeyTtlMs = 315_360_000_000;
 
@@ -27,6 +30,12 @@ export const maxRequestBytes = 1_835_008;
 /** Maximum snapshot data per response. */
 export const maxSnapshotPartBytes = 1_048_576;
 
+/** Maximum size of the keys and values that one call of a client returns. It reads them in pages. */
+export const maxListBytes = 67_108_864;
+/** Maximum entries that one call of a client returns. Each takes several hundred bytes of the heap. */
+export const maxListItems = 250_000;
+
+/** Maximum entries per page. */
 export const maxListLimit = 10_000;
 export const defaultListLimit = 1_000;
 

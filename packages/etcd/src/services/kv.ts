@@ -8,12 +8,14 @@ import {
   type Compare,
   commandSpecs,
   type KeyRange,
+  keptFormat,
   maxListLimit,
   maxRangeBoundBytes,
   maxTransactionOps,
   maxTransactionParts,
   maxValueBytes,
   mayRead,
+  type OpOf,
   type RangeQuery,
   type Requirement,
   type StoredKeyValue,
@@ -24,7 +26,7 @@ import {
   transactionProblem,
   writesKeyTwice,
 } from "@quorate/protocol";
-import type { RangeResult } from "../backend.ts";
+import type { Backend, RangeResult } from "../backend.ts";
 import { codes, EtcdError, etcdError, expectResult } from "../errors.ts";
 import type { Decoded, Message, RequestOf, ResponseOf } from "../wire/schema.ts";
 import type { Context } from "./context.ts";
@@ -123,7 +125,7 @@ function queryOf(request: RequestOf<"Range">): RangeQuery {
 }
 
 export async function put(context: Context, request: RequestOf<"Put">): Promise<ResponseOf<"Put">> {
-  const op = putOf(request);
+  const op = putOf(context, request);
   // Outside a transaction, etcd reports a missing lease before a missing key.
   if (request.ignore_value && request.lease !== 0n) {
     await context.backend.catchUp();
@@ -144,7 +146,7 @@ export async function deleteRange(
 export function txn(context: Context, request: RequestOf<"Txn">): Promise<ResponseOf<"Txn">> {
   const ops = [...request.success, ...request.failure];
   const isSerializable = ops.length > 0 && ops.every((op) => op.request_range?.serializable);
-  return transact(context, transactionOf(request, maxTransactionOps), isSerializable);
+  return transact(context, transactionOf(context, request, maxTransactionOps), isSerializable);
 }
 
 export async function compact(
@@ -165,14 +167,18 @@ function unconditional(op: TransactionOp): Transaction {
  * Converts a Txn request. As in etcd, a nested transaction may use only the part of `maxOps` that its parent
  * transaction leaves unused.
  */
-function transactionOf({ compare, success, failure }: RequestOf<"Txn">, maxOps: number): Transaction {
+function transactionOf(
+  context: Context,
+  { compare, success, failure }: RequestOf<"Txn">,
+  maxOps: number,
+): Transaction {
   const unused = maxOps - Math.max(compare.length, success.length, failure.length);
   if (unused < 0) throw etcdError("tooManyOps");
   const opOf = (op: Decoded<"RequestOp">): TransactionOp => {
     if (op.request_range) return { kind: "list", exact: true, ...queryOf(op.request_range) };
-    if (op.request_put) return putOf(op.request_put);
+    if (op.request_put) return putOf(context, op.request_put);
     if (op.request_delete_range) return deleteOf(op.request_delete_range);
-    if (op.request_txn) return transactionOf(op.request_txn, unused);
+    if (op.request_txn) return transactionOf(context, op.request_txn, unused);
     throw etcdError("keyNotFound");
   };
   return {
@@ -183,7 +189,8 @@ function transactionOf({ compare, success, failure }: RequestOf<"Txn">, maxOps: 
   };
 }
 
-function putOf({ key, value, lease, prev_kv, ignore_value, ignore_lease }: RequestOf<"Put">): TransactionOp {
+function putOf({ backend }: Context, request: RequestOf<"Put">): TransactionOp {
+  const { key, value, lease, prev_kv, ignore_value, ignore_lease } = request;
   if (key === "") throw etcdError("emptyKey");
   if (ignore_value && value.length > 0) throw etcdError("valueProvided");
   if (ignore_lease && lease !== 0n) throw etcdError("leaseProvided");
@@ -191,12 +198,22 @@ function putOf({ key, value, lease, prev_kv, ignore_value, ignore_lease }: Reque
     kind: "put",
     key,
     value,
-    format: "bytes",
+    ...formatOf(backend, key, value),
     ...(lease !== 0n && { alias: lease }),
     ...(prev_kv && { previous: true }),
     ...(ignore_value && { keepValue: true }),
     ...(ignore_lease && { keepSession: true }),
   };
+}
+
+/** Keeps the key's format if the value fits. Below cluster version 2, this node's copy of the key has to decide. */
+function formatOf(
+  { store }: Backend,
+  key: string,
+  value: Uint8Array,
+): Pick<OpOf<"put">, "format" | "keepFormat"> {
+  if (store.version >= 2) return { format: "bytes", keepFormat: true };
+  return { format: keptFormat(store.pairs.record(key)?.format, value) };
 }
 
 function deleteOf(request: RequestOf<"DeleteRange">): TransactionOp {

@@ -15,9 +15,13 @@ import {
   type CommandResult,
   type Compare,
   type CompareOperator,
+  decodeUtf8,
+  type Format,
   isInRange,
   isOrdering,
+  jsonProblem,
   type KeyCompare,
+  keptFormat,
   keyWeight,
   keyWeightBytes,
   maxListLimit,
@@ -282,7 +286,20 @@ function holdsFor(
   if (format === "text" && isOrdering(operator) && pair.format === "json") {
     return refuseCompare(plan, pair, `with a string using ${operator}, because its value is JSON`);
   }
-  return isOrdered(byteOrder(pair.value, value), operator);
+  const order = byteOrder(pair.value, value);
+  const mayBeEqual = order !== 0 && pair.format === "json" && plan.state.version >= 2;
+  return isOrdered(mayBeEqual && isSameScalar(pair, value, format) ? 0 : order, operator);
+}
+
+/** Stored JSON can differ from an equal value of a condition: by white space, or as a quoted string does from text. */
+function isSameScalar(pair: PairRecord, value: Uint8Array, format: Format | undefined): boolean {
+  // An escape has up to six bytes. The bound keeps the work in proportion to the request.
+  if (format === undefined || format === "bytes" || pair.value.length > 6 * value.length + 64) return false;
+  const stored = decodeUtf8(bytesOfValue(pair)).trim();
+  if (format === "json") return stored === decodeUtf8(value);
+  return (
+    stored.startsWith('"') && jsonProblem(stored) === undefined && JSON.parse(stored) === decodeUtf8(value)
+  );
 }
 
 /** Longer than any number that JavaScript prints. */
@@ -377,7 +394,8 @@ function planPut(plan: Plan, op: OpOf<"put">): TransactionOpResult {
   const suffix = op.sequential ? sequenceSuffix(state.revision + 1, plan.ops.indexOf(op)) : "";
   const key = op.key + suffix;
   const before = state.pairs.record(key);
-  const { value, format } = op.keepValue && before ? pairOf(before) : op;
+  const { value, format: given } = op.keepValue && before ? pairOf(before) : op;
+  const format = op.keepFormat ? keptFormat(before?.format, value) : given;
   const { expiry } = op;
   // `keepValue` copies the stored value. Count that work towards `maxTransactionVisits`, because the request size limit
   // does not bound it.

@@ -14,6 +14,7 @@ import {
   oneOf,
   optional,
   signedInteger,
+  since,
   struct,
   tree,
   type UnionOf,
@@ -111,6 +112,8 @@ const putOp = struct({
   keepValue: flag,
   /** Keeps the key attached to its current session. The key must exist. */
   keepSession: flag,
+  /** Replaces `format` with the result of `keptFormat`. */
+  keepFormat: since(2, flag),
 });
 
 /** The operations other than a nested transaction. */
