@@ -43,7 +43,7 @@ async function applySettings(name) {
   }
   const { user, text, cron, timeZone } = setting;
   const remind = (run) =>
-    reminders.send({ user, text, at: new Date(run.scheduledMs) }, { deduplicationId: run.id });
+    reminders.send({ user, text, at: new Date(run.scheduledMs).toISOString() }, { deduplicationId: run.id });
   const schedule = cluster.schedule(name, cron, remind, { timeZone, maxAttempts: 20 });
   schedules.set(name, schedule);
   // A replica that lags behind can remove a schedule that the user has just created again.
@@ -74,7 +74,7 @@ const idOf = ({ user, id }) => ({ deduplicationId: JSON.stringify([user, id]) })
 app.put("/users/:user/reminders/:id", ({ params, body }) => {
   const at = new Date(body?.at);
   return reminders.send(
-    { user: params.user, text: body?.text, at },
+    { user: params.user, text: body?.text, at: at.toJSON() },
     { ...idOf(params), atMs: at.getTime(), replace: true },
   );
 });

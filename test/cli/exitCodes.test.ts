@@ -86,7 +86,7 @@ describe("--help", () => {
 
   it("separates each command's usage from its description", () => {
     expect(helpText("session list")).toMatch(/--limit <N> .*default: all/);
-    expect(helpText("lease list")).toMatch(/--limit <N> .*default: 1000/);
+    expect(helpText("lease list")).toMatch(/--limit <N> .*default: all/);
     expect(helpText("demo")).toMatch(/^Usage: quorate demo \[options\] <STORY>\n/);
     const lines = helpText(undefined).split("\n");
     for (const { usage, about } of commandTable) {

@@ -29,7 +29,7 @@ it("adds the exact bytes of a key that is not valid UTF-8", () => {
 
 it("rejects an integer in a transaction that JSON.parse would round", () => {
   const parse = (value: string) => () => parseDescription(`{"then":[{"put":"k","value":${value}}]}`);
-  expect(parse("-9007199254740993")).toThrow("would be stored as 9007199254740992");
+  expect(parse("-9007199254740993")).toThrow("would read as 9007199254740992");
   expect(parse('["\\"9007199254740993", 0.10, 1e3, 9007199254740991]')).not.toThrow();
 });
 

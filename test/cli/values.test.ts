@@ -1,12 +1,15 @@
 /** Runs the commands that take or print values in this process, against a real node. */
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import path from "node:path";
 import { Readable } from "node:stream";
 import type { Cluster, Value } from "@quorate/client";
 import type { ClientCluster } from "@quorate/client/internal";
 import { join } from "@quorate/node";
-import { afterAll, beforeAll, beforeEach, describe, expect, it, vi } from "vitest";
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import * as connection from "../../packages/cli/src/commands/connection.ts";
 import { runGroup } from "../../packages/cli/src/commands/group.ts";
-import { runDelete, runGet, runList, runPut } from "../../packages/cli/src/commands/kv.ts";
+import { runDelete, runGet, runList, runPut, runTxn } from "../../packages/cli/src/commands/kv.ts";
 import { runLease, runSession } from "../../packages/cli/src/commands/lease.ts";
 import { runQueue } from "../../packages/cli/src/commands/queue.ts";
 import type { ParsedOptions } from "../../packages/cli/src/program.ts";
@@ -181,6 +184,27 @@ describe("quorate put", () => {
   });
 });
 
+it("deep JSON is stored as text, or refused with its cause", async () => {
+  const deep = "[".repeat(20_000) + "]".repeat(20_000);
+  await run(runPut, ["deep", "-"], {}, deep);
+  expect(await cluster.kv.get("deep")).toMatchObject({ value: deep, format: "text" });
+  for (const refused of [
+    () => run(runPut, ["deep", "-"], { format: "json" }, deep),
+    () => run(runQueue, ["send", "deep", "-"], {}, deep),
+    () => run(runTxn, ["-"], {}, `{"then":[{"put":"deep","value":${deep}}]}`),
+  ]) {
+    await expect(refused()).rejects.toThrow("nested more than 1000 levels deep");
+  }
+});
+
+it("quorate txn refuses a file above its limit", async () => {
+  const folder = mkdtempSync(path.join(tmpdir(), "quorate-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const file = path.join(folder, "txn.json");
+  writeFileSync(file, "{}".padEnd(8 * 2 ** 20 + 1));
+  await expect(run(runTxn, [file])).rejects.toThrow("in the file exceeds the limit of 8388608 bytes");
+});
+
 it("quorate list shows the type of each value", async () => {
   const values = [false, "false", Buffer.from("false"), 5, "5"];
   await Promise.all(values.map((value, at) => cluster.kv.put(`typed/${at}`, value)));
@@ -205,7 +229,7 @@ it.each<[Uint8Array | string, unknown, RegExp]>([
   ["hello", "hello", /^$/],
   ["1", 1, /the JSON number 1/],
   ['{"id": 1}\n', { id: 1 }, /a JSON object/],
-  [Uint8Array.of(34, 0xff, 34), Uint8Array.of(34, 0xff, 34), /as bytes/],
+  [Uint8Array.of(34, 0xff, 34), Buffer.of(34, 0xff, 34), /as bytes/],
 ])("quorate queue sends %j as %j", async (input, body, note) => {
   expect(await notesOf(() => run(runQueue, ["send", "typed", "-"], {}, input))).toMatch(note);
   const message = await cluster.queue("typed").receive();

@@ -35,7 +35,7 @@ describe("sessions.list()", () => {
   it("rejects invalid limits and ids", async () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
-    for (const options of [{ limit: 0 }, { limit: 10_001 }, { cursor: -1 }, { cursor: Number.NaN }]) {
+    for (const options of [{ limit: 0 }, { limit: 1.5 }, { cursor: -1 }, { cursor: Number.NaN }]) {
       expect(await errorFrom(cluster.sessions.list(options))).toMatchObject({ code: "INVALID_ARGUMENT" });
     }
     expect(await errorFrom(cluster.sessions.close(0))).toMatchObject({ code: "INVALID_ARGUMENT" });

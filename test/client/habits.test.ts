@@ -33,7 +33,7 @@ describe.each([
 ])("in %s", (_, store: () => KeyValueStore) => {
   async function compare(stored: Value | undefined, is: Operator, value: Value): Promise<boolean> {
     if (stored !== undefined) await store().put("k", stored);
-    const conditions: TxnCompare[] = [{ key: "k", is, value }];
+    const conditions: TxnCompare[] = [{ key: "k", is, value: value as never }];
     const mark = [{ put: "ran", value: true }];
     return (await store().txn({ if: conditions, then: mark, else: mark })).succeeded;
   }
@@ -55,7 +55,9 @@ describe.each([
     [undefined, "=", "", false],
     ["v9", ">", "v500", true],
     [9, ">", Buffer.from("500"), true],
-    [{ a: 1 }, "=", { a: 1 }, true],
+    [{ a: 1 }, "=", Buffer.from('{"a":1}'), true],
+    [null, "=", null, true],
+    [true, "!=", false, true],
   ])("%j %s %j is %s", async (stored, is, value, expected) => {
     expect(await compare(stored, is, value)).toBe(expected);
   });
@@ -68,9 +70,11 @@ describe.each([
     ["9007199254740993", "=", 2 ** 53, "not a number"],
     [9, ">", "500", "Pass a number"],
     ["9", ">=", "30", "Pass a number"],
-    [new Date(0), ">", "1969-12-31", "its value is JSON"],
-    [9, ">", [500], "numbers, strings or bytes"],
-    [9, "<", new Date(0), "numbers, strings or bytes"],
+    [{ at: 0 }, ">", "1969-12-31", "its value is JSON"],
+    [9, ">", true, "numbers, strings or bytes"],
+    [9, "<", new Date(0) as never, "value is a Date"],
+    [{ a: 1, b: 2 }, "=", { b: 2, a: 1 }, "modRevision: entry.modRevision"],
+    [[1], "!=", [1], "modRevision: entry.modRevision"],
   ])("%j %s %j is an error, and neither branch runs", async (stored, is, value, message) => {
     await expect(compare(stored, is, value)).rejects.toMatchObject(invalid(message));
     expect(await store().get("ran")).toBeUndefined();
@@ -83,13 +87,25 @@ describe.each([
     ["a part", { a: {} }, (value: { a: object }) => Object.assign(value.a, { n: 1 })],
     ["the removed items", [1, 2], (list: number[]) => list.splice(0, 1)],
     ["an item", [{}], async (list: object[]) => list.pop()],
-    ["nothing for bytes", Uint8Array.of(1), (bytes: Uint8Array) => void bytes.fill(2)],
+    ["nothing for bytes", Buffer.of(1), (bytes: Uint8Array) => void bytes.fill(2)],
   ])("an updater that changes its argument and returns %s is rejected", async (_what, value, updater) => {
     await store().put("k", value);
     await expect(store().update("k", updater as never)).rejects.toMatchObject(
       invalid("changed its argument"),
     );
     expect(await store().get("k")).toMatchObject({ value, version: 1 });
+  });
+
+  it.each<[string, (bytes: Buffer) => unknown]>([
+    ["an object", (bytes) => ({ ...bytes, seen: true })],
+    ["an array", (bytes) => [...bytes, 6]],
+    ["a string", (bytes) => (bytes as never as number) + 1],
+    ["a boolean", (bytes) => !bytes],
+  ])("an updater cannot turn bytes into %s", async (_what, updater) => {
+    await store().put("k", Buffer.from("5"));
+    await expect(store().update("k", updater as never)).rejects.toMatchObject(invalid("holds bytes"));
+    await store().update<Buffer>("k", (bytes) => Buffer.from(String(Number(String(bytes)) + 1)));
+    expect(await store().get("k")).toMatchObject({ value: Buffer.from("6"), version: 2 });
   });
 
   it("an updater may change and return its argument, replace it, or leave it", async () => {
@@ -154,9 +170,10 @@ it("lease.list() is not cut short without a limit", async () => {
 
 it("once() gives the first caller the same result as later ones, which may be nothing", async () => {
   for (const ran of [true, false]) {
-    expect(await cluster.once("date", () => new Date(0), { retentionMs: Infinity })).toEqual({
+    const result = { zero: -0, absent: undefined };
+    expect(await cluster.once("copy", () => result, { retentionMs: Infinity })).toStrictEqual({
       ran,
-      result: new Date(0).toJSON(),
+      result: { zero: -0 },
     });
     expect(await cluster.once("void", async () => {}, { retentionMs: Infinity })).toEqual({
       ran,

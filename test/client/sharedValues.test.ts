@@ -50,7 +50,7 @@ describe.each([
   ["a namespace", () => cluster.namespace("app/")],
 ])("in %s", (_, scope) => {
   const prefix = "flags/";
-  const stored = { "flags/bytes": Uint8Array.of(1, 2), "flags/json": { allow: [2, 1] }, "flags/off": false };
+  const stored = { "flags/bytes": Buffer.of(1, 2), "flags/json": { allow: [2, 1] }, "flags/off": false };
   const write = () =>
     scope().kv.txn({ then: Object.entries(stored).map(([put, value]) => ({ put, value })) });
 
@@ -96,7 +96,7 @@ describe.each([
   it("each caller gets its own keys, events, lease data and result of once", async () => {
     const { revision } = await write();
     const { kv, lease } = scope();
-    await using _held = await lease.acquire("held", { data: Uint8Array.of(1, 2) });
+    await using _held = await lease.acquire("held", { data: Buffer.of(1, 2) });
     await expectIndependent(() => kv.get("flags/bytes"));
     await expectIndependent(() => kv.list({ prefix }));
     await expectIndependent(() => firstOf(kv.watch({ prefix }, { from: revision })));

@@ -17,7 +17,7 @@ afterEach(async () => {
 
 describe("values", () => {
   it("are read back in their original format", async () => {
-    const bytes = Uint8Array.of(0, 255, 128);
+    const bytes = Buffer.of(0, 255, 128);
     const values = { bytes, text: "grüße \u{1f331}", json: { a: [1, null, "x\ud800"] } };
     for (const [key, value] of Object.entries(values)) await cluster.kv.put(key, value);
     expect(await cluster.kv.get("bytes")).toMatchObject({ format: "bytes", value: bytes, bytes });
@@ -30,7 +30,7 @@ describe("values", () => {
     const put = cluster.kv.put("key", bytes);
     bytes[0] = 2;
     await put;
-    expect((await cluster.kv.get("key"))?.value).toEqual(Uint8Array.of(1));
+    expect((await cluster.kv.get("key"))?.value).toEqual(Buffer.of(1));
   });
 
   it("have a create revision, a mod revision and a version", async () => {
@@ -118,7 +118,7 @@ describe("lists", () => {
 
   it("omit values with keysOnly", async () => {
     const { entries } = await cluster.kv.list({ prefix: "b" }, { keysOnly: true });
-    expect(entries).toMatchObject([{ key: "b/1", value: undefined, bytes: new Uint8Array(0) }]);
+    expect(entries).toMatchObject([{ key: "b/1", value: undefined, bytes: Buffer.alloc(0) }]);
   });
 
   it("reject a cursor from a different list", async () => {
@@ -141,7 +141,7 @@ describe("an invalid argument", () => {
     const calls: [Promise<unknown>, string, RegExp][] = [
       [kv.put("", 1), "INVALID_ARGUMENT", /key is empty/],
       [kv.put("k\ud800", 1), "INVALID_ARGUMENT", /lone surrogate/],
-      [kv.put("k".repeat(4_097), 1), "TOO_LARGE", /4097 bytes; at most 4096/],
+      [kv.put("k".repeat(4_097), 1), "TOO_LARGE", /too many bytes; at most 4096/],
       [kv.put("k", new Uint8Array(1_572_865)), "TOO_LARGE", /1572865 bytes; at most 1572864/],
       [kv.put("k", "\ud800"), "INVALID_ARGUMENT", /lone surrogate/],
       [kv.put("k", undefined as never), "INVALID_ARGUMENT", /undefined/],
@@ -157,7 +157,7 @@ describe("an invalid argument", () => {
       [listed({ keysOnly: 1 as never }), "INVALID_ARGUMENT", /keysOnly must be true or false/],
       [kv.get("k", { consistency: "eventual" as never }), "INVALID_ARGUMENT", /eventual/],
       [kv.get("k", { timeoutMs: 0 }), "INVALID_ARGUMENT", /timeoutMs is 0/],
-      [kv.list({ prefix: "a" }, { limit: 10_001 }), "INVALID_ARGUMENT", /limit is 10001/],
+      [kv.list({ prefix: "a" }, { limit: 0 }), "INVALID_ARGUMENT", /limit.*positive integer/],
       [kv.list({ from: "b", to: "a" }), "INVALID_ARGUMENT", /sorts after `to`/],
       [kv.list({ prefix: "a", from: "b" } as never), "INVALID_ARGUMENT", /cannot be combined/],
       [kv.list({ prefix: "a" }, { order: "random" as never }), "INVALID_ARGUMENT", /random/],

@@ -98,7 +98,8 @@ export async function readData(cluster: Cluster): Promise<object> {
     total: await cluster.machine(ledger).query("total"),
     keys: (await cluster.kv.list({ prefix: "keys/" })).entries.map(({ key, value, modRevision }) => [
       key,
-      value,
+      // The fixtures have bytes as the JSON of a Uint8Array.
+      Buffer.isBuffer(value) ? new Uint8Array(value) : value,
       modRevision,
     ]),
     users: await cluster.users.list(),

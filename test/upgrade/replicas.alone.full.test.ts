@@ -132,7 +132,7 @@ async function expectAllWrites(service: Service, admin: Cluster): Promise<void> 
 /** Has the last release store a dead letter and its successors. Returns the check for the end of the test. */
 async function storeMessages(admin: Cluster): Promise<() => Promise<void>> {
   const queue = admin.queue("stored", { deadLetterRetentionMs: 86_400_000 });
-  const bodies = ["dead", { a: 1 }, Uint8Array.of(0, 255), "é"];
+  const bodies = ["dead", { a: 1 }, Buffer.of(0, 255), "é"];
   for (const body of bodies) await queue.send(body, { orderingKey: "key" });
   await (await queue.receive()).fail("Planned.");
   return async () => {

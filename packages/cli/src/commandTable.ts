@@ -80,7 +80,7 @@ export const commandTable: readonly CommandSpec[] = [
     usage: "list [PREFIX]",
     about: "List keys and values",
     options: ["limit", "cursor", "keys-only", "revision", ...connection],
-    optionDescriptions: { limit: "print one page of at most N keys, 1 to 10000 (default: all keys)" },
+    optionDescriptions: { limit: "print one page of at most N keys (default: all keys)" },
     example: "jobs/ --limit 100",
   },
   {
@@ -542,7 +542,6 @@ export const commandTable: readonly CommandSpec[] = [
         about: "List sessions, oldest first",
         options: ["user", "limit", ...connection],
         example: "--json",
-        optionDescriptions: { limit: "maximum number of sessions, 1 to 10000 (default: all)" },
       },
       {
         usage: "close [ID]",

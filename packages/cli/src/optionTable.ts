@@ -41,7 +41,7 @@ const definitions = {
   "keys-only": { about: "omit values" },
   layer: { value: "LAYER", about: "layer to simulate: store or raft (default: store)" },
   "leave-on-stop": { about: "leave the cluster when a signal stops the node" },
-  limit: { value: "N", about: "maximum number of results, 1 to 10000 (default: 1000)" },
+  limit: { value: "N", about: "maximum number of results (default: all)" },
   list: { about: "list profiles, faults and invariants" },
   listen: { value: "ADDRESS", about: "ws://host:port or wss://host:port that the node listens on" },
   "log-level": {

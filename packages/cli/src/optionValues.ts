@@ -171,3 +171,7 @@ export function tlsOption(options: ParsedOptions, environment: NodeJS.ProcessEnv
   }
   return (certFile ?? caFile) === undefined ? undefined : { certFile, keyFile, caFile };
 }
+
+export function limitOption(options: ParsedOptions, byDefault: number = Infinity): number {
+  return integerOption(options, "limit", { from: 1, to: Number.MAX_SAFE_INTEGER }) ?? byDefault;
+}

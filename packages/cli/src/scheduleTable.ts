@@ -46,7 +46,7 @@ export const scheduleCommand: CommandSpec = {
       exitCodes: noSchedule,
       options: ["limit", ...connection],
       example: "backup",
-      optionDescriptions: { limit: "number of results, 1 to 10000 (default: 20)" },
+      optionDescriptions: { limit: "number of results (default: 20)" },
     },
     {
       usage: "trigger <NAME>",

@@ -1,6 +1,13 @@
 /** Administrative calls: members, sessions, leadership transfer and snapshots. */
 
-import { invalidArgument, propertiesOf, QuorateError, rejectUnknownOptions, showValue } from "@quorate/base";
+import {
+  type Clock,
+  invalidArgument,
+  propertiesOf,
+  QuorateError,
+  rejectUnknownOptions,
+  showValue,
+} from "@quorate/base";
 import { listOf, parseValue, satisfying } from "@quorate/base/options";
 import {
   type Command,
@@ -8,7 +15,6 @@ import {
   encodeProposal,
   type MembershipChange,
   type MembershipReport,
-  maxListLimit,
   maxStartRevision,
   membershipChange,
   type RequestBody,
@@ -32,6 +38,7 @@ import type {
 } from "./api/cluster.ts";
 import type { RequestOptions } from "./api/types.ts";
 import { requireRevision } from "./encoding/lists.ts";
+import { collect, pacedRequests } from "./encoding/paging.ts";
 import { checkOptions } from "./options.ts";
 import type { BoundOptions } from "./rpc/context.ts";
 import {
@@ -122,7 +129,7 @@ const closing: CallPolicy = {
   hasEffect: true,
 };
 
-export function clusterSessions(ports: RequestPorts): ClusterSessions {
+export function clusterSessions(ports: RequestPorts & { readonly clock: Clock }): ClusterSessions {
   return {
     list: async (options = {}) => listSessions(ports, checkOptions("sessions.list", options)),
     close: async (session, options = {}) =>
@@ -131,20 +138,24 @@ export function clusterSessions(ports: RequestPorts): ClusterSessions {
 }
 
 async function listSessions(
-  ports: RequestPorts,
+  ports: RequestPorts & { readonly clock: Clock },
   options: SessionListOptions,
 ): Promise<readonly SessionInfo[]> {
-  const { cursor = 0, limit = 1_000 } = options;
-  if (!Number.isInteger(limit) || limit < 1 || limit > maxListLimit) {
-    throw invalidArgument(`The limit is ${limit}; it must be from 1 to ${maxListLimit}.`);
-  }
+  const { cursor = 0, limit = Infinity } = options;
   if (!Number.isSafeInteger(cursor + 1) || cursor < 0) {
     throw invalidArgument(`The "cursor" option must be a session id, not ${cursor}.`);
   }
-  const body = { kind: "listSessions", from: cursor + 1, limit, consistency: "linearizable" } as const;
-  const reply = await runCall(ports, options, (context) => ports.retrier.call(body, reading, context));
-  if (reply.body.kind !== "sessions") throw unexpectedResponse("a read", reply.body, "none");
-  return reply.body.sessions.map(infoOf);
+  const request = pacedRequests(ports.clock, options);
+  const { items } = await collect<SessionReport>(limit, async (last, wanted) => {
+    const from = (last?.session ?? cursor) + 1;
+    const query = { kind: "listSessions", from, limit: wanted, consistency: "linearizable" } as const;
+    const { body } = await runCall(ports, request(), (context) =>
+      ports.retrier.call(query, reading, context),
+    );
+    if (body.kind !== "sessions") throw unexpectedResponse("a read", body, "none");
+    return { items: body.sessions, more: body.more };
+  });
+  return items.map(infoOf);
 }
 
 /**

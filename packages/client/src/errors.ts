@@ -16,6 +16,14 @@ export class ConflictError extends QuorateError {
   }
 }
 
+/** `bytes` is missing if the input was refused before it was measured. */
+export function tooLarge(what: string, maxBytes: number, bytes?: number): QuorateError {
+  return new QuorateError(
+    "TOO_LARGE",
+    `The ${what} has ${bytes ?? "too many"} bytes; at most ${maxBytes} are allowed.`,
+  );
+}
+
 /**
  * Returns the error for a request that refers to a replaced cluster. Session ids, revisions and lease terms
  * are valid only in the cluster that issued them.

@@ -19,7 +19,13 @@ import {
   satisfying,
   withDefault,
 } from "@quorate/base/options";
-import { type CommandResult, type MachineQuery, maxValueBytes } from "@quorate/protocol";
+import {
+  type CommandResult,
+  isDeepJson,
+  type MachineQuery,
+  maxJsonDepth,
+  maxValueBytes,
+} from "@quorate/protocol";
 import type {
   AnyMachineDefinition,
   MachineDefinition,
@@ -27,7 +33,7 @@ import type {
   ReplicatedMachine,
 } from "./api/machine.ts";
 import { abortOnReturn, longPollMs, type Poll, repeatPoll } from "./iterators.ts";
-import { losslessJson, requireShallowJson } from "./json.ts";
+import { losslessJson } from "./json.ts";
 import { executeFenced, type WritePorts } from "./lease/fencedCalls.ts";
 import type { Write } from "./lease/options.ts";
 import { checkOptions } from "./options.ts";
@@ -106,18 +112,13 @@ export function encodeMachineValue(
   name: string,
   maxBytes: number = maxValueBytes,
 ): Uint8Array {
-  const bytes = encoder.encode(value === undefined ? "" : losslessJson(value, name, false));
-  if (bytes.length <= maxBytes) return bytes;
-  throw new QuorateError(
-    "TOO_LARGE",
-    `The ${name} has ${bytes.length} bytes; at most ${maxBytes} are allowed.`,
-  );
+  return encoder.encode(value === undefined ? "" : losslessJson(value, { name, maxBytes }));
 }
 
 export function decodeMachineValue(bytes: Uint8Array): unknown {
   const text = decoder.decode(bytes);
   // A deeper command is slow to parse, and would halt the machine if its code overflowed the stack.
-  requireShallowJson(text);
+  if (isDeepJson(text)) throw invalidArgument(`The value is nested more than ${maxJsonDepth} levels deep.`);
   return bytes.length === 0 ? undefined : JSON.parse(text);
 }
 

@@ -3,12 +3,14 @@
 import {
   type Command,
   type CommandResult,
-  maxListLimit,
+  keyAfter,
+  type QueueReport,
   type ReportedStatus,
   type RequestBody,
   textOfByteString,
 } from "@quorate/protocol";
 import { prefixBytes } from "./encoding/keys.ts";
+import { collect } from "./encoding/paging.ts";
 import { type RequestPorts, runCall, type SuccessBody, unexpectedResponse } from "./rpc/retry.ts";
 import type { Router } from "./rpc/router.ts";
 import type { Writer } from "./session/writer.ts";
@@ -38,10 +40,13 @@ export function rawMethods(ports: RequestPorts, router: Router, writer: Writer):
 
 /** Returns the names of the queues that have messages or workers or are paused. */
 export async function listQueues(raw: RawMethods, prefix: string, limit: number): Promise<string[]> {
-  const query = { prefix: prefixBytes(prefix), from: "", limit: Math.min(limit, maxListLimit) };
-  const body = await raw.request({ kind: "listQueues", ...query });
-  if (body.kind !== "queues") throw unexpectedResponse("a read", body, "none");
-  return body.queues.map(({ name }) => textOfByteString(name));
+  const { items } = await collect<QueueReport>(limit, async (last, wanted) => {
+    const from = last === undefined ? "" : keyAfter(last.name);
+    const body = await raw.request({ kind: "listQueues", prefix: prefixBytes(prefix), from, limit: wanted });
+    if (body.kind !== "queues") throw unexpectedResponse("a read", body, "none");
+    return { items: body.queues, more: body.more };
+  });
+  return items.map(({ name }) => textOfByteString(name));
 }
 
 /** Describes the alarms of the jobs that the user may see. Each request lets the leader check more jobs. */

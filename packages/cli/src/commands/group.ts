@@ -2,7 +2,7 @@
 import type { GroupMember } from "@quorate/client";
 import { listGroups } from "@quorate/client/internal";
 import { CommandFailure, exitCodes } from "../errors.ts";
-import { integerOption } from "../optionValues.ts";
+import { limitOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 import { noteLimit, printRows } from "../textTable.ts";
 import { connectionOptions, withCluster } from "./connection.ts";
@@ -15,7 +15,7 @@ const memberColumns: Readonly<Record<string, (member: GroupMember) => unknown>> 
 
 export async function runGroup(positionals: readonly string[], options: ParsedOptions): Promise<number> {
   const [action, name = ""] = positionals;
-  const limit = integerOption(options, "limit", { from: 1, to: 10_000 }) ?? 1_000;
+  const limit = limitOption(options);
   await withCluster(connectionOptions(options), async (cluster) => {
     if (action === "list") {
       const groups = await listGroups(cluster, { prefix: name, limit });

@@ -1,5 +1,5 @@
 import { isUtf8 } from "node:buffer";
-import { readFileSync } from "node:fs";
+import { createReadStream } from "node:fs";
 import { errorText, QuorateError } from "@quorate/base";
 import type {
   ChangeEvent,
@@ -12,16 +12,20 @@ import type {
   WriteOptions,
 } from "@quorate/client";
 import { deleteKeys } from "@quorate/client/internal";
-import { type Format, formats, maxKeyTtlMs, recipeRange } from "@quorate/protocol";
+import {
+  type Format,
+  formats,
+  jsonProblem,
+  maxKeyTtlMs,
+  maxValueBytes,
+  recipeRange,
+} from "@quorate/protocol";
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
-import { choiceOption, durationOption, integerOption, textOption } from "../optionValues.ts";
+import { choiceOption, durationOption, integerOption, limitOption, textOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 import { escapeControls } from "../textTable.ts";
 import { connectionOptions, withCluster, withFencedCluster } from "./connection.ts";
-import { formatOfNewValue, noteType, requireExactIntegers, valueAsLine, valueIn } from "./values.ts";
-
-/** The store's maximum value size. */
-const valueBytesMax = 1536 * 1024;
+import { formatOfNewValue, noteType, valueAsLine, valueIn } from "./values.ts";
 
 export async function runPut(positionals: readonly string[], options: ParsedOptions): Promise<number> {
   const [key = "", given = ""] = positionals;
@@ -31,7 +35,7 @@ export async function runPut(positionals: readonly string[], options: ParsedOpti
   const condition = writeCondition(options);
   const format = choiceOption(options, "format", formats);
   const isPiped = given === "-";
-  const input = Buffer.from(isPiped ? await readStandardInput("The value", valueBytesMax) : given);
+  const input = Buffer.from(isPiped ? await readInput("-", "The value", maxValueBytes) : given);
   const chosen = format && valueIn(format, input, "Correct it, or choose another --format.");
   let inferred: Format | undefined;
   const replacing = (entry: KeyValue | undefined): Value => {
@@ -161,21 +165,27 @@ const applicationKeys: readonly KeySet[] = [{ to: recipeRange.from }, { from: re
 export async function runList(positionals: readonly string[], options: ParsedOptions): Promise<number> {
   const [prefix = ""] = positionals;
   const keysOnly = options["keys-only"] === true;
-  const limit = integerOption(options, "limit", { from: 1, to: 10_000 });
-  let next = { cursor: textOption(options, "cursor"), ...revisionOption(options) };
-  await withCluster(connectionOptions(options), async ({ kv }) => {
-    do {
-      const page = await kv.list({ prefix }, { keysOnly, limit, ...next });
+  const limit = limitOption(options);
+  const cursor = textOption(options, "cursor");
+  const reading = { keysOnly, ...revisionOption(options) };
+  const next = await withCluster(connectionOptions(options), async ({ kv }) => {
+    const isWhole = limit === Infinity && cursor === undefined;
+    const pages = isWhole
+      ? kv.pages({ prefix }, reading)
+      : [await kv.list({ prefix }, { ...reading, limit, cursor })];
+    for await (const page of pages) {
       const lines = options.json
         ? [JSON.stringify(pageAsJson(page, keysOnly))]
         : page.entries.map((pair) => pairAsLine(pair, keysOnly));
       const text = lines.map((line) => `${line}\n`).join("");
       const readerGone = await new Promise((resolve) => process.stdout.write(text, resolve));
-      next = { cursor: readerGone ? undefined : page.cursor, revision: page.revision };
-    } while (next.cursor !== undefined && limit === undefined);
+      if (readerGone) break;
+      if (!isWhole) return page.cursor;
+    }
+    return undefined;
   });
-  if (next.cursor !== undefined && !options.json) {
-    process.stderr.write(`quorate: More keys exist. For the next page, add --cursor ${next.cursor}\n`);
+  if (next !== undefined && !options.json) {
+    process.stderr.write(`quorate: More keys exist. For the next page, add --cursor ${next}\n`);
   }
   return exitCodes.done;
 }
@@ -275,24 +285,21 @@ export async function runTxn(positionals: readonly string[], options: ParsedOpti
 }
 
 async function readDescription(file: string): Promise<string> {
-  const piped = file === "-" ? await readStandardInput("The transaction", maxDescriptionBytes) : undefined;
   try {
-    return new TextDecoder("utf-8", { fatal: true }).decode(piped ?? readFileSync(file));
+    const input = await readInput(file, "The transaction", maxDescriptionBytes);
+    return new TextDecoder("utf-8", { fatal: true }).decode(input);
   } catch (error) {
-    throw new UsageError(`Cannot read the transaction: ${errorText(error)}.`);
+    throw error instanceof UsageError
+      ? error
+      : new UsageError(`Cannot read the transaction: ${errorText(error)}.`);
   }
 }
 
 /** `kv.txn()` validates the transaction. */
 export function parseDescription(text: string): Txn {
-  let value: unknown;
-  try {
-    value = JSON.parse(text);
-  } catch (error) {
-    throw new UsageError(`The transaction is not valid JSON: ${errorText(error)}.`);
-  }
-  requireExactIntegers(text);
-  return value as Txn;
+  const problem = jsonProblem(text);
+  if (problem !== undefined) throw new UsageError(`The transaction ${problem}.`);
+  return JSON.parse(text);
 }
 
 function resultAsJson(result: OpResult): object {
@@ -314,17 +321,17 @@ function resultAsLines({ key, value, entry, entries, previous, count, results }:
   return count === undefined ? lines : [...lines, String(count)];
 }
 
-/** Reads all of standard input. Throws `UsageError` if it exceeds `maxBytes`. */
-export async function readStandardInput(what: string, maxBytes: number): Promise<Uint8Array> {
+/** Reads a file, or standard input for `-`. Throws `UsageError` as soon as it exceeds `maxBytes`. */
+export async function readInput(file: string, what: string, maxBytes: number): Promise<Uint8Array> {
   const chunks: Uint8Array[] = [];
   let length = 0;
-  for await (const chunk of process.stdin as AsyncIterable<Uint8Array>) {
+  for await (const chunk of file === "-" ? process.stdin : createReadStream(file)) {
     chunks.push(chunk);
     length += chunk.length;
     if (length > maxBytes) {
       const mebibytes = maxBytes / 1024 / 1024;
       throw new UsageError(
-        `${what} on standard input exceeds the limit of ${maxBytes} bytes (${mebibytes} MiB).`,
+        `${what} ${file === "-" ? "on standard input" : "in the file"} exceeds the limit of ${maxBytes} bytes (${mebibytes} MiB).`,
       );
     }
   }

@@ -1,7 +1,7 @@
 import { showTime } from "@quorate/base";
 import type { Cluster, LeaseCandidate, LeaseGrant, LeaseInfo, SessionInfo } from "@quorate/client";
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
-import { durationOption, integerOption, textOption, timeOption } from "../optionValues.ts";
+import { durationOption, integerOption, limitOption, textOption, timeOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 import { noteLimit, textTable } from "../textTable.ts";
 import { connectionOptions, withCluster } from "./connection.ts";
@@ -81,7 +81,7 @@ async function showHoldersAt(
 }
 
 async function list(cluster: Cluster, prefix: string, options: ParsedOptions): Promise<number> {
-  const limit = integerOption(options, "limit", { from: 1, to: 10_000 }) ?? 1_000;
+  const limit = limitOption(options);
   const found = await cluster.lease.list({ prefix, limit });
   if (options.json) {
     for (const info of found) process.stdout.write(`${JSON.stringify(withBase64(info, "data"))}\n`);
@@ -149,7 +149,6 @@ export function runShards([name = ""]: readonly string[], options: ParsedOptions
   });
 }
 
-const pageSize = 1_000;
 const closesInFlight = 64;
 
 export async function runSession(positionals: readonly string[], options: ParsedOptions): Promise<number> {
@@ -171,21 +170,14 @@ export async function runSession(positionals: readonly string[], options: Parsed
   return withCluster(connectionOptions(options), (cluster) => closeSession(cluster, Number(id), force));
 }
 
-/** Yields the sessions page by page. If `user` is given, yields only that user's sessions. */
-async function* sessionPages(cluster: Cluster, user: string | undefined): AsyncGenerator<SessionInfo[]> {
-  for (let cursor: number | undefined = 0; cursor !== undefined; ) {
-    const page: readonly SessionInfo[] = await cluster.sessions.list({ cursor, limit: pageSize });
-    yield page.filter((info) => user === undefined || info.user === user);
-    cursor = page[pageSize - 1]?.session;
-  }
+/** If `user` is given, returns only that user's sessions. */
+async function sessionsOf(cluster: Cluster, user: string | undefined): Promise<SessionInfo[]> {
+  return (await cluster.sessions.list()).filter((info) => user === undefined || info.user === user);
 }
 
 async function listSessions(cluster: Cluster, options: ParsedOptions): Promise<number> {
-  const maxCount = integerOption(options, "limit", { from: 1, to: 10_000 }) ?? Infinity;
-  const found: SessionInfo[] = [];
-  for await (const page of sessionPages(cluster, textOption(options, "user"))) {
-    if (found.push(...page.slice(0, maxCount - found.length)) === maxCount) break;
-  }
+  const maxCount = limitOption(options);
+  const found = (await sessionsOf(cluster, textOption(options, "user"))).slice(0, maxCount);
   if (options.json) for (const info of found) process.stdout.write(`${JSON.stringify(info)}\n`);
   else process.stdout.write(`${sessionLines(found).join("\n")}\n`);
   noteLimit(found, maxCount);
@@ -203,8 +195,7 @@ async function closeSession(cluster: Cluster, session: number, force: boolean): 
 async function closeSessionsOf(cluster: Cluster, user: string, options: ParsedOptions): Promise<number> {
   const force = options.force === true;
   // List first, because the user may open sessions as fast as they are closed.
-  const found: SessionInfo[] = [];
-  for await (const page of sessionPages(cluster, user)) found.push(...page);
+  const found = await sessionsOf(cluster, user);
   if (found.length === 0) {
     const message = `No session of the user "${user}" was found. quorate session list shows a removed user as #ID.`;
     throw new CommandFailure(exitCodes.notFound, message);

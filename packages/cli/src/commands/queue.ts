@@ -4,18 +4,18 @@ import type { MessageSelector, MessageState, Queue, QueueStats, SendOptions, Val
 import { type ClientCluster, listQueues, purgeAll } from "@quorate/client/internal";
 import { type Format, isMessageId, maxKeyTtlMs } from "@quorate/protocol";
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
-import { durationOption, integerOption, textOption } from "../optionValues.ts";
+import { durationOption, limitOption, textOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 import { noteLimit, printRows } from "../textTable.ts";
 import { connectionOptions, withFencedCluster } from "./connection.ts";
-import { readStandardInput } from "./kv.ts";
+import { readInput } from "./kv.ts";
 import { formatOfNewValue, looksLikeJson, noteType, valueAsLine, valueIn, withBase64 } from "./values.ts";
 
 const maxInputBytes = 1024 * 1024;
 
 export async function runQueue(positionals: readonly string[], options: ParsedOptions): Promise<number> {
   const [action, name = "", argument] = positionals;
-  const limit = integerOption(options, "limit", { from: 1, to: 10_000 }) ?? 1_000;
+  const limit = limitOption(options);
   if (action === "redrive" && (argument === undefined) !== (options.all === true)) {
     throw new UsageError("Specify either ID, or --all to redrive every dead letter.");
   }
@@ -97,7 +97,7 @@ function sendOptions(options: ParsedOptions): SendOptions {
 }
 
 async function readBody(given: string): Promise<{ input: Buffer; format: Format; value: Value }> {
-  const input = Buffer.from(given === "-" ? await readStandardInput("BODY", maxInputBytes) : given);
+  const input = Buffer.from(given === "-" ? await readInput("-", "BODY", maxInputBytes) : given);
   // An empty body usually comes from an unset variable, or from a command that failed.
   if (input.length === 0) throw new UsageError(`BODY is empty. To send an empty string, pass '""'.`);
   // Unlike a key, a message cannot be corrected, so JSON with white space must not reach a worker as a string.

@@ -15,7 +15,7 @@ import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
 import { runGuarded } from "../lease/guardedChild.ts";
 import { forwardedSignals } from "../lease/interruption.ts";
 import type { GuardedCommand } from "../lease/watchdogProtocol.ts";
-import { durationOption, integerOption, textOption, timeOption } from "../optionValues.ts";
+import { durationOption, integerOption, limitOption, textOption, timeOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 import { noteLimit, printRows } from "../textTable.ts";
 import { connectionOptions, withFencedCluster } from "./connection.ts";
@@ -24,7 +24,7 @@ import { guardedCommand, UnreachableWarning, waitingOptions, withLeases } from "
 export async function runSchedule(positionals: readonly string[], options: ParsedOptions): Promise<number> {
   const [action, name = "", argument = "", ...argv] = positionals;
   if (action === "run") return runReplica(name, argument, argv, options);
-  const limit = integerOption(options, "limit", { from: 1, to: 10_000 }) ?? (action === "show" ? 20 : 1_000);
+  const limit = limitOption(options, action === "show" ? 20 : Infinity);
   const waitMs = durationOption(options, "wait");
   const scheduledMs = timeOption(options, "at");
   if (action === "trigger" && options.force && scheduledMs === undefined) {

@@ -1,8 +1,9 @@
 /** Converts between the store's values and the input and output of commands, without changing a value's type. */
 import { isUtf8 } from "node:buffer";
-import { errorText, isBytes } from "@quorate/base";
+import { isBytes } from "@quorate/base";
 import type { Value } from "@quorate/client";
-import type { Format } from "@quorate/protocol";
+import { FormattedValue } from "@quorate/client/internal";
+import { type Format, jsonProblem } from "@quorate/protocol";
 import { UsageError } from "../errors.ts";
 import { escapeControls } from "../textTable.ts";
 
@@ -16,7 +17,9 @@ export function formatOfNewValue(input: Buffer): Format {
 /** Returns true for valid JSON, and for what may be a mistyped object or array. */
 export function looksLikeJson(input: Buffer): boolean {
   const text = input.toString().trim();
-  return isUtf8(input) && (/^[[{]/.test(text) || jsonProblem(text) === undefined);
+  return (
+    isUtf8(input) && (/^[[{]|^-?[1-9]\d*(\.\d+)?(e\+?\d+)?$/i.test(text) || jsonProblem(text) === undefined)
+  );
 }
 
 /** Names the type that a command has chosen for `input`, unless it is text that cannot be meant as JSON. */
@@ -42,33 +45,11 @@ export function valueIn(format: Format, input: Buffer, remedy: string): Value {
   if (format === "bytes") return input;
   if (!isUtf8(input)) throw new UsageError(`The value is not valid UTF-8. ${remedy}`);
   const text = input.toString();
-  if (format === "text") return text;
+  if (format === "text") return new FormattedValue(text, format);
   const problem = jsonProblem(text);
-  if (problem !== undefined) throw new UsageError(`The value is not valid JSON (${problem}). ${remedy}`);
-  requireExactIntegers(text);
-  // The client then spells the value as it does for a service, which comparisons and `increment` rely on. Without
-  // `toJSON`, it would store a string as text.
-  return { toJSON: () => JSON.parse(text) } as Value;
-}
-
-function jsonProblem(text: string): string | undefined {
-  try {
-    JSON.parse(text);
-    return undefined;
-  } catch (error) {
-    return errorText(error);
-  }
-}
-
-/** Throws if `JSON.parse` would round an integer in `text`, such as a 64-bit id. `text` must be valid JSON. */
-export function requireExactIntegers(text: string): void {
-  const withoutStrings = text.replace(/\\./g, "").replace(/"[^"]*"/g, "");
-  for (const [match] of withoutStrings.matchAll(/\d[\d.eE+-]*/g)) {
-    const literal = match.replace(/\.0+$/, "");
-    const number = Number(literal);
-    if (/\D/.test(literal) ? Number.isFinite(number) : String(number) === literal) continue;
-    throw new UsageError(`The integer ${literal} would be stored as ${number}. Write it as a string.`);
-  }
+  if (problem !== undefined) throw new UsageError(`The value ${problem}. ${remedy}`);
+  // The client then spells the value as it does for a service, which comparisons and `increment` rely on.
+  return new FormattedValue(JSON.parse(text), format);
 }
 
 /** Formats a value on one line: text in quotes, JSON as it is, and bytes as `b"…"` with hexadecimal escapes. */

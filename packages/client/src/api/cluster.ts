@@ -188,7 +188,7 @@ export interface SessionListOptions extends RequestOptions {
    * page.
    */
   readonly cursor?: number;
-  /** Maximum number of results, up to 10,000. Default: 1,000. */
+  /** Maximum number of results. Default: all. */
   readonly limit?: number;
 }
 

@@ -310,7 +310,7 @@ export interface LeaseStore {
    * which may have different revisions.
    */
   list(options?: LeaseListOptions): Promise<readonly LeaseInfo[]>;
-  /** Returns the holders, then the waiters in the order in which they would get the lease. Default limit: 10,000. */
+  /** Returns the holders, then the waiters in the order in which they would get the lease. Rejects above 10,000. */
   candidates(name: string, options?: LimitOptions): Promise<readonly LeaseCandidate[]>;
   /**
    * Checks that a token from `lease.sequencer()` is current. Rejects with `StaleTermError` if it is stale, or

@@ -246,7 +246,10 @@ export interface Queue<Body = Value> extends AsyncDisposable {
   pause(options?: FencedOptions): Promise<void>;
   resume(options?: FencedOptions): Promise<void>;
   stats(options?: RequestOptions): Promise<QueueStats>;
-  /** Returns the oldest messages in the given state without receiving them. */
+  /**
+   * Returns the messages in the given state, oldest first, without receiving them. Rejects with `TOO_LARGE` above
+   * 250,000 messages or 64 MiB.
+   */
   peek(state: MessageState, options?: LimitOptions): Promise<readonly MessageInfo<Body>[]>;
   /**
    * Moves the current dead letters to the back of the queue and resets their attempt counts. Each stays the first of

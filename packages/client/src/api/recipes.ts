@@ -190,7 +190,7 @@ export interface OnceOptions extends RequestOptions {
 export type OnceValue = Json | ReturnType<() => void>;
 
 export interface OnceResult<Result> {
-  /** The result after a round trip through JSON, also for the call that ran the work. */
+  /** A copy of the stored result, also for the call that ran the work. */
   readonly result: Result;
   /** False if the result came from an earlier run. */
   readonly ran: boolean;

@@ -98,7 +98,7 @@ export interface ScheduleControl {
    * replica's expression, so await it to know that a change has taken effect.
    */
   info(options?: RequestOptions): Promise<ScheduleInfo | undefined>;
-  /** Returns the latest results, newest first. The default `limit` is 100. */
+  /** Returns the results that are kept, newest first. */
   history(options?: LimitOptions): Promise<readonly RunRecord[]>;
   /**
    * Requests an extra run and returns its id without waiting for the run. Further requests return the same id until the

@@ -25,18 +25,21 @@ export type Json =
   | DataObject;
 
 /**
- * Lets `Json` accept interface types, which have no index signature. Excludes functions, promises, maps and sets. The
- * properties are checked at run time.
+ * Lets `Json` accept interface types, which have no index signature. Excludes functions, promises, maps, sets and
+ * dates. The properties are checked at run time.
  */
-type DataObject = object & { readonly [Symbol.toStringTag]?: never; readonly [Symbol.hasInstance]?: never };
+type DataObject = object & {
+  readonly [Symbol.toStringTag]?: never;
+  readonly [Symbol.hasInstance]?: never;
+  readonly toJSON?: never;
+};
 
 /**
- * A `Uint8Array` is stored as bytes, a string as text, and everything else as JSON. The limit is 1.5 MiB. The
- * value is copied when the call is made.
+ * A `Uint8Array` is stored as bytes and read as a `Buffer`. A string is stored as text, and everything else as JSON.
+ * The limit is 1.5 MiB. The value is copied when the call is made.
  *
- * As in JSON, `toJSON()` is called and `undefined` properties are omitted. Anything else that would not read
- * back unchanged, such as `NaN`, a `Map` or a class instance, is rejected with `INVALID_ARGUMENT`. The error
- * message gives the path of the invalid field.
+ * Properties that are `undefined` are omitted. Anything else that would not read back unchanged, such as `NaN`, a
+ * `Date`, a `Map` or a class instance, is rejected with `INVALID_ARGUMENT`. The error names the field.
  */
 export type Value = Uint8Array | Json;
 
@@ -71,7 +74,7 @@ export interface FencedOptions extends RequestOptions {
 }
 
 export interface LimitOptions extends RequestOptions {
-  /** Maximum number of results, up to 10,000. Default: 1,000, unless the call states another. */
+  /** Maximum number of results. Default: all. */
   readonly limit?: number | undefined;
 }
 
@@ -80,8 +83,9 @@ export interface KeyValue<T = unknown> {
   /** The key as text. Invalid UTF-8 is replaced with U+FFFD; `keyBytes` has the exact bytes. */
   readonly key: string;
   readonly keyBytes: Uint8Array;
-  /** A `Uint8Array`, a string or parsed JSON, depending on `format`. Undefined with `keysOnly`. */
+  /** A `Buffer`, a string or parsed JSON, depending on `format`. Undefined with `keysOnly`. */
   readonly value: T;
+  /** The stored form of the value, as a `Buffer`. */
   readonly bytes: Uint8Array;
   readonly format: Format;
   /** The revision that created the key. */

@@ -1,6 +1,6 @@
 /** Validates keys and key sets, and converts them to bytes. */
 import { types } from "node:util";
-import { invalidArgument, propertiesOf, QuorateError, rejectUnknownOptions, showValue } from "@quorate/base";
+import { invalidArgument, propertiesOf, rejectUnknownOptions, showValue } from "@quorate/base";
 import {
   type ByteString,
   byteStringOf,
@@ -13,9 +13,18 @@ import {
   utf8ByteString,
 } from "@quorate/protocol";
 import type { Key, KeySet } from "../api/types.ts";
+import { tooLarge } from "../errors.ts";
 
 /** Encodes a key. `label` names the argument in errors. Set `minBytes` to 0 for a range bound, which may be empty. */
-export function keyBytes(key: Key, label: string, minBytes: 0 | 1 = 1): ByteString {
+export function keyBytes(
+  key: Key,
+  label: string,
+  minBytes: 0 | 1 = 1,
+  maxBytes: number = maxKeyBytes,
+): ByteString {
+  if ((typeof key === "string" || types.isUint8Array(key)) && key.length > maxBytes) {
+    throw tooLarge(label, maxBytes);
+  }
   const bytes = typeof key === "string" ? utf8ByteString(key) : bytesOfKey(key, label);
   if (bytes === undefined) {
     throw invalidArgument(
@@ -23,14 +32,9 @@ export function keyBytes(key: Key, label: string, minBytes: 0 | 1 = 1): ByteStri
     );
   }
   if (bytes.length < minBytes) {
-    throw invalidArgument(`The ${label} is empty; it must have 1 to ${maxKeyBytes} bytes.`);
+    throw invalidArgument(`The ${label} is empty; it must have 1 to ${maxBytes} bytes.`);
   }
-  if (bytes.length > maxKeyBytes) {
-    throw new QuorateError(
-      "TOO_LARGE",
-      `The ${label} has ${bytes.length} bytes; at most ${maxKeyBytes} are allowed.`,
-    );
-  }
+  if (bytes.length > maxBytes) throw tooLarge(label, maxBytes, bytes.length);
   return bytes;
 }
 

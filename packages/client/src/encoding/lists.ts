@@ -64,7 +64,10 @@ export function rangeFrom(
   if (!bytes.startsWith(clusterId + mark) || !isKey(lastKey) || !isInRange) {
     throw invalidArgument("Invalid cursor. Use a cursor from a list call with the same keys and order.");
   }
-  const rest =
-    order === "ascending" ? { from: keyAfter(lastKey), to: range.to } : { from: range.from, to: lastKey };
-  return { range: rest, clusterId };
+  return { range: rangeAfter(range, lastKey, order === "descending"), clusterId };
+}
+
+/** Returns the part of a range that is left after a page. */
+export function rangeAfter({ from, to }: KeyRange, lastKey: ByteString, reverse: boolean): KeyRange {
+  return reverse ? { from, to: lastKey } : { from: keyAfter(lastKey), to };
 }

@@ -289,7 +289,7 @@ export class Cache<T> implements KeyValueCache<T> {
 
 /** Returns the value for one reader. Bytes are copied, because they cannot be frozen. */
 function valueFor<T>({ format, value, bytes }: KeyValue<T>): T {
-  return format === "bytes" ? (new Uint8Array(bytes) as T) : value;
+  return format === "bytes" ? (Buffer.from(bytes) as T) : value;
 }
 
 function copyOf<T>(entry: KeyValue<T>): KeyValue<T> {
@@ -297,7 +297,7 @@ function copyOf<T>(entry: KeyValue<T>): KeyValue<T> {
     ...entry,
     keyBytes: new Uint8Array(entry.keyBytes),
     value: valueFor(entry),
-    bytes: new Uint8Array(entry.bytes),
+    bytes: Buffer.from(entry.bytes),
   };
 }
 

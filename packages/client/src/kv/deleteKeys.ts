@@ -1,7 +1,10 @@
 import { afterEffect, errorCode } from "@quorate/base";
-import { maxListLimit } from "@quorate/protocol";
+import { keyWeight, maxKeyBytes, maxRangeDeletes } from "@quorate/protocol";
 import type { KeyValueStore } from "../api/kv.ts";
 import type { FencedOptions, KeySet } from "../api/types.ts";
+
+/** One transaction can delete this many keys of any length. */
+const limit = Math.floor(maxRangeDeletes / keyWeight("k".repeat(maxKeyBytes)));
 
 /** Deletes the keys atomically if one transaction can do so, and otherwise page by page. Returns their number. */
 export async function deleteKeys(
@@ -21,7 +24,7 @@ export async function deleteKeys(
     for (const keys of sets) {
       // The pages have no common revision, because the deletes soon push it out of the history.
       for (let isLast = false; !isLast; ) {
-        const { entries, cursor } = await kv.list(keys, { ...reading, keysOnly: true, limit: maxListLimit });
+        const { entries, cursor } = await kv.list(keys, { ...reading, keysOnly: true, limit });
         isLast = cursor === undefined;
         const from = entries[0]?.keyBytes;
         const to = entries.at(-1)?.keyBytes;

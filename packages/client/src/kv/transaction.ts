@@ -15,7 +15,6 @@ import {
   type Compare,
   type CompareOperator,
   compareOperators,
-  defaultListLimit,
   encodeProposal,
   type Format,
   isOrdering,
@@ -23,6 +22,7 @@ import {
   maxRequestBytes,
   maxTransactionDepth,
   maxTransactionOps,
+  maxTransactionParts,
   recipeRoot,
   spansRecipes,
   type Transaction,
@@ -74,7 +74,7 @@ export function encodeTransaction(
   if (!isRecord(given)) {
     throw invalidArgument(`A transaction must be an object { if, then, else }, but is ${showValue(given)}.`);
   }
-  const own = encodeLevel(given, fence === undefined ? 1 : 2);
+  const own = encodeLevel(given, fence === undefined ? 1 : 2, { parts: 0, bytes: 0 });
   const transaction: Transaction =
     fence === undefined
       ? own
@@ -82,11 +82,26 @@ export function encodeTransaction(
   const problem = transactionProblem(transaction);
   if (problem !== undefined) throw invalidArgument(`Invalid transaction: ${problem}.`);
   const { length } = encodeProposal({ origin: { kind: "anonymous" }, command: transaction });
-  if (length > maxRequestBytes - maxOriginBytes) {
-    const message = `The transaction has ${length} bytes; the limit is about ${maxRequestBytes}. Split it into smaller ones.`;
-    throw new QuorateError("TOO_LARGE", message);
-  }
+  requireSize(length);
   return { transaction, clusterId: comparesOf(given).reduce(commonCluster, fence?.clusterId) };
+}
+
+/** What a transaction has so far. It is counted during encoding, so that a huge one is refused before it is built. */
+interface Size {
+  parts: number;
+  bytes: number;
+}
+
+function requireSize(bytes: number): void {
+  if (bytes <= maxRequestBytes - maxOriginBytes) return;
+  const message = `The transaction has more than about ${maxRequestBytes} bytes, which is the limit. Split it into smaller ones.`;
+  throw new QuorateError("TOO_LARGE", message);
+}
+
+function counted<Part extends Compare | TransactionOp>(part: Part, size: Size): Part {
+  if ("value" in part) size.bytes += part.value.length;
+  requireSize(size.bytes);
+  return part;
 }
 
 function isNested(op: TxnOp): op is Txn {
@@ -188,6 +203,12 @@ function comparedValue(wanted: Value, operator: CompareOperator): { value: Uint8
     );
   }
   const { bytes, format } = encodeValue(wanted);
+  if (format === "json" && typeof wanted === "object" && wanted !== null) {
+    throw invalidArgument(
+      "A compare cannot have an object or an array as its value, because equal ones can be stored differently. " +
+        "Read the key, and compare its revision: { key, modRevision: entry.modRevision }.",
+    );
+  }
   if (isOrdering(operator) && format === "json" && typeof wanted !== "number") {
     throw invalidArgument(
       `${operator} compares numbers, strings or bytes, but the value is ${showValue(wanted)}. Store a time as a number.`,
@@ -212,8 +233,8 @@ function isSet(op: object, name: "attached" | "prevKv" | "keepValue" | "keepSess
   return value !== undefined && parseValue(boolean, value, name);
 }
 
-function encodeOp(op: TxnOp, depth: number): TransactionOp {
-  if (isRecord(op as unknown) && isNested(op)) return encodeLevel(op, depth + 1);
+function encodeOp(op: TxnOp, depth: number, size: Size): TransactionOp {
+  if (isRecord(op as unknown) && isNested(op)) return encodeLevel(op, depth + 1, size);
   const [name, ...others] = opKinds.filter((name) => name in propertiesOf(op));
   if (name === undefined || others.length > 0) {
     throw invalidArgument(
@@ -246,7 +267,7 @@ function deletedRange(keys: KeySet): KeyRange {
   );
 }
 
-function encodeLevel(given: Txn, depth: number): Transaction {
+function encodeLevel(given: Txn, depth: number, size: Size): Transaction {
   if (depth > maxTransactionDepth) {
     throw invalidArgument(`A transaction can have at most ${maxTransactionDepth} levels.`);
   }
@@ -267,23 +288,28 @@ function encodeLevel(given: Txn, depth: number): Transaction {
     throw invalidArgument("A transaction with `else` requires `if`.");
   }
   const { if: compares = [], then: onSuccess = [], else: onFailure = [] } = given;
-  const encode = (op: TxnOp): TransactionOp => encodeOp(op, depth);
+  size.parts += compares.length + onSuccess.length + onFailure.length;
+  if (size.parts > maxTransactionParts) {
+    throw invalidArgument(`A transaction can have at most ${maxTransactionParts} compares and operations.`);
+  }
+  const encode = (op: TxnOp): TransactionOp => counted(encodeOp(op, depth, size), size);
   // Unlike `map`, `Array.from` does not skip the holes of a sparse array.
   return {
     kind: "transaction",
-    compares: Array.from(compares, encodeCompare),
+    compares: Array.from(compares, (compare) => counted(encodeCompare(compare), size)),
     onSuccess: Array.from(onSuccess, encode),
     onFailure: Array.from(onFailure, encode),
   };
 }
 
 function encodeList(op: TxnList): TransactionOp {
-  const { limit = defaultListLimit, order = "ascending", keysOnly = false } = op;
+  const { limit = Infinity, order = "ascending", keysOnly = false } = op;
   requireListOptions(order, keysOnly);
   return {
     kind: "list",
     range: rangeOf(op.list),
-    limit,
+    limit: limit === Infinity ? Number.MAX_SAFE_INTEGER : limit,
+    exact: true,
     reverse: order === "descending",
     keysOnly,
     ...selectionOf(op),

@@ -4,6 +4,7 @@ import {
   backoffMs,
   type Clock,
   invalidArgument,
+  isBytes,
   QuorateError,
   type Random,
   showValue,
@@ -13,7 +14,7 @@ import {
 import type { KeyValueStore, PutOptions, UnconditionalPutOptions, Updated, Updater } from "../api/kv.ts";
 import type { Key, KeyValue, Value } from "../api/types.ts";
 import { copyKey, formatKey, keyBytes } from "../encoding/keys.ts";
-import { decodeValue } from "../encoding/values.ts";
+import { decodeValue, FormattedValue } from "../encoding/values.ts";
 import { ConflictError } from "../errors.ts";
 import { type RequestPorts, runCall } from "../rpc/retry.ts";
 
@@ -82,6 +83,13 @@ async function runUpdater<T>(
   // A value that is stored as bytes shares its memory with `bytes`.
   const stored = format === "bytes" ? Uint8Array.prototype.slice.call(bytes) : bytes;
   const result = await updater(value, entry);
+  if (format === "bytes" && result !== undefined && !isBytes(result) && !(result instanceof FormattedValue)) {
+    // For example, `{ ...value, name }` would have a property for each byte, and `value + 1` would append a digit.
+    throw invalidArgument(
+      `The key ${label} holds bytes, but its updater returned ${showValue(result)}. Decode the Buffer, and return ` +
+        "a Buffer. To change the key's format, use kv.put() with ifRevision.",
+    );
+  }
   if (isDeepStrictEqual(value, result) || isDeepStrictEqual(value, decodeValue({ value: stored, format }))) {
     return result;
   }

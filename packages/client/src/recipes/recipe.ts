@@ -90,13 +90,7 @@ export function requireRecipeName(what: string, name: string): void {
   if (typeof name !== "string") {
     throw invalidArgument(`The ${what} must be a string, but has type ${typeof name}.`);
   }
-  const { length } = keyBytes(name, what);
-  if (length > maxNameBytes) {
-    throw new QuorateError(
-      "TOO_LARGE",
-      `The ${what} has ${length} bytes; at most ${maxNameBytes} are allowed.`,
-    );
-  }
+  keyBytes(name, what, 1, maxNameBytes);
   if (name.includes(recipeSeparator)) {
     throw invalidArgument(`The ${what} ${JSON.stringify(name)} must not contain "${recipeSeparator}".`);
   }

@@ -271,11 +271,19 @@ class WebSocketListener implements Listener {
     const { code = "" } = error;
     this.#options.logger.debug({ from, code }, "Closed a connection that sent no valid HTTP request.");
     if (code === "ERR_HTTP_REQUEST_TIMEOUT") respondAndClose(socket, 408, "The handshake timed out.");
-    else if (/^(HPE|ERR_HTTP)_/.test(code)) {
+    else if (code === "HPE_HEADER_OVERFLOW") {
+      respondAndClose(
+        socket,
+        431,
+        `The URL and the headers have more than ${maxHeaderSize} bytes, which is the limit.`,
+      );
+    } else if (/^(HPE|ERR_HTTP)_/.test(code)) {
       respondAndClose(socket, 400, "This is a Quorate node. Connect with WebSocket.");
     } else socket.destroy(); // After a reset or a TLS error, no response can be delivered.
   }
 }
+
+const maxHeaderSize = 16 * 1024;
 
 function makeServer({ secure }: Address, options: ResolvedOptions): Server {
   const { handshakeTimeoutMs } = options;
@@ -286,7 +294,7 @@ function makeServer({ secure }: Address, options: ResolvedOptions): Server {
     requestTimeout: handshakeTimeoutMs,
     keepAliveTimeout: handshakeTimeoutMs,
     connectionsCheckingInterval: Math.max(10, Math.min(1_000, handshakeTimeoutMs / 4)),
-    maxHeaderSize: 16 * 1024,
+    maxHeaderSize,
     noDelay: true,
   };
   if (!secure) return createServer(common);

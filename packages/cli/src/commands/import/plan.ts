@@ -9,6 +9,7 @@ import {
   byteStringOf,
   bytesOf,
   maxKeyBytes,
+  maxListBytes,
   maxTransactionOps,
   maxValueBytes,
   pairOverheadBytes,
@@ -165,7 +166,11 @@ async function* storedKeys({
 }: ImportContext): AsyncGenerator<[ByteString, KeyValue]> {
   let cursor: string | undefined;
   do {
-    const page = await cluster.kv.list({ prefix: bytesOf(prefix) }, { signal, cursor });
+    const read = (limit: number) => cluster.kv.list({ prefix: bytesOf(prefix) }, { signal, cursor, limit });
+    const page = await read(1_000).catch((error: unknown) => {
+      if (quorateError(error)?.code !== "TOO_LARGE") throw error;
+      return read(Math.floor(maxListBytes / (maxKeyBytes + maxValueBytes)));
+    });
     for (const entry of page.entries) yield [byteStringOf(entry.keyBytes), entry];
     cursor = page.cursor;
   } while (cursor !== undefined);

@@ -3,12 +3,10 @@
 import { afterEffect, invalidArgument, isRecord, QuorateError, showValue } from "@quorate/base";
 import {
   type ByteString,
-  defaultListLimit,
   formatMessageId,
   isMessageId,
   type MessageReport,
   maxHolderBytes,
-  maxListLimit,
   maxMessageBytes,
   maxMessageKeyBytes,
   messageStates,
@@ -33,6 +31,7 @@ import type {
 import type { FencedOptions, LimitOptions, RequestOptions, Value } from "../../api/types.ts";
 import { refusingNames } from "../../encoding/habits.ts";
 import { keyBytes } from "../../encoding/keys.ts";
+import { collect, ListSize, pacedRequests } from "../../encoding/paging.ts";
 import { decodeValue, encodeValue } from "../../encoding/values.ts";
 import { checkOptions } from "../../options.ts";
 import { allowanceMs } from "../../session/deadline.ts";
@@ -56,7 +55,7 @@ export function queueMethod(ports: RecipePorts, requests: QueueRequests): Cluste
     requireRecipeName("queue name", name);
     const options = resolveOptions(given, ports.holder);
     const nameBytes = keyBytes(name, "queue name");
-    const holderBytes = encodeText("holder", options.holder, maxHolderBytes, 0);
+    const holderBytes = keyBytes(options.holder, "holder", 0, maxHolderBytes);
     const meter = ports.meters.of("queue", name);
     const queue = { ...ports, ...options, name, nameBytes, holderBytes, meter, requests, droppedSends };
     return createQueue(queue, receivers);
@@ -183,8 +182,7 @@ async function send(
   if (replace && deduplicationId === undefined) {
     throw invalidArgument("replace requires a deduplicationId, which names the message to replace.");
   }
-  const { bytes: value, format } = encodeValue(body, "message");
-  requireSize("message", value.length, maxMessageBytes);
+  const { bytes: value, format } = encodeValue(body, "message", maxMessageBytes);
   const command = {
     kind: "sendMessage",
     name: queue.nameBytes,
@@ -210,21 +208,8 @@ async function send(
   return { id: formatMessageId(id), duplicate };
 }
 
-function encodeText(
-  what: string,
-  text: string,
-  maxBytes = maxMessageKeyBytes,
-  minBytes: 0 | 1 = 1,
-): ByteString {
-  const bytes = keyBytes(text, what, minBytes);
-  requireSize(what, bytes.length, maxBytes);
-  return bytes;
-}
-
-function requireSize(what: string, bytes: number, maxBytes: number): void {
-  if (bytes > maxBytes) {
-    throw new QuorateError("TOO_LARGE", `The ${what} has ${bytes} bytes; at most ${maxBytes} are allowed.`);
-  }
+function encodeText(what: string, text: string): ByteString {
+  return keyBytes(text, what, 1, maxMessageKeyBytes);
 }
 
 function requireCount(name: string, count: number): number {
@@ -291,27 +276,19 @@ async function stats(
 }
 
 async function peek<Body>(
-  { requests, nameBytes: name }: QueueContext,
+  { requests, clock, nameBytes: name }: QueueContext,
   state: MessageState,
-  { limit = defaultListLimit, ...request }: LimitOptions,
+  options: LimitOptions,
 ): Promise<MessageInfo<Body>[]> {
-  requireCount("limit", limit);
-  const infos: MessageInfo<Body>[] = [];
-  for (let from = 0, more = true; more && infos.length < limit; ) {
-    const select = {
-      kind: "state",
-      state,
-      from,
-      limit: Math.min(limit - infos.length, maxListLimit),
-    } as const;
-    const page = await requests.request({ kind: "peekMessages", name, select }, "messages", request);
-    for (const message of page.messages) {
-      infos.push(infoOf(message));
-      from = message.id + 1;
-    }
-    more = page.more;
-  }
-  return infos;
+  const request = pacedRequests(clock, options);
+  const size = new ListSize("Pass a smaller limit.");
+  const { items } = await collect<MessageReport>(options.limit ?? Infinity, async (last, limit) => {
+    const select = { kind: "state", state, from: last === undefined ? 0 : last.id + 1, limit } as const;
+    const page = await requests.request({ kind: "peekMessages", name, select }, "messages", request());
+    size.add(page.messages);
+    return { items: page.messages, more: page.more };
+  });
+  return items.map((report) => infoOf(report));
 }
 
 function infoOf<Body>(report: MessageReport): MessageInfo<Body> {

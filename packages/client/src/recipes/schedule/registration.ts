@@ -6,6 +6,7 @@ import { AbortScope, QuorateError } from "@quorate/base";
 import { expressionKey, scheduleKey, sinceKey } from "@quorate/protocol";
 import type { TxnCompare } from "../../api/kv.ts";
 import type { KeyValue, RequestOptions } from "../../api/types.ts";
+import { encodeValue } from "../../encoding/values.ts";
 import type { SchedulePlan } from "./plan.ts";
 import type { SchedulePorts } from "./shared.ts";
 import { initialState } from "./state.ts";
@@ -38,7 +39,8 @@ export class Registration {
     const { name, cron, timeZone, sinceMs } = this.#plan;
     const key = expressionKey(name);
     const value = { cron, timeZone };
-    const isChange: TxnCompare[] = [{ key, is: "!=", value }];
+    // Every release stores the two fields in this order.
+    const isChange: TxnCompare[] = [{ key, is: "!=", value: encodeValue(value).bytes }];
     // The backup may contain a later call of another replica.
     if (this.#schedule !== undefined) isChange.push({ key: sinceKey(name), is: "<", value: sinceMs });
     const change = {

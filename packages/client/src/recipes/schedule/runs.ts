@@ -4,8 +4,7 @@ import { AbortScope, onAbort, QuorateError, sleep, type Wakeup } from "@quorate/
 import type { StoredRun } from "@quorate/protocol";
 import type { Lease } from "../../api/lease.ts";
 import type { ScheduleRun } from "../../api/schedule.ts";
-import type { Value } from "../../api/types.ts";
-import { copyValue, encodeValue } from "../../encoding/values.ts";
+import { losslessJson } from "../../json.ts";
 import { checkOptions } from "../../options.ts";
 import { failureText, retryWaitMs, runAttempt } from "../../supervision/attempt.ts";
 import { innocentAfterMs, maxCrashes, waitAfterCrash } from "../../supervision/crashRule.ts";
@@ -293,14 +292,8 @@ function uncounted(run: StoredRun): StoredRun {
 function resultOf(value: unknown): RunResult {
   if (value === undefined) return { status: "completed" };
   try {
-    // The array makes bytes an error, as they are inside a record.
-    if (encodeValue([value] as Value, "result").bytes.length <= maxResultBytes + "[]".length) {
-      return { status: "completed", result: copyValue(value as Value, "result") };
-    }
-    return {
-      status: "completed",
-      reason: `The result was not stored, because it exceeds ${maxResultBytes} bytes.`,
-    };
+    const text = losslessJson(value, { name: "result", maxBytes: maxResultBytes });
+    return { status: "completed", result: JSON.parse(text) };
   } catch (error) {
     return { status: "completed", reason: `The result was not stored. ${failureText(error)}` };
   }

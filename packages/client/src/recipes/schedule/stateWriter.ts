@@ -27,7 +27,7 @@ import type { Txn, TxnCompare, TxnOp } from "../../api/kv.ts";
 import type { Lease } from "../../api/lease.ts";
 import type { RunProgress, RunRecord, ScheduleRun } from "../../api/schedule.ts";
 import type { KeyValue, RequestOptions, Value } from "../../api/types.ts";
-import { copyValue, encodeValue } from "../../encoding/values.ts";
+import { copyValue } from "../../encoding/values.ts";
 import { LeaseLostError } from "../../errors.ts";
 import { withStartLimit } from "../../supervision/startLimit.ts";
 import type { SupervisedTask } from "../../supervision/task.ts";
@@ -267,14 +267,10 @@ export class StateWriter {
 
   /** If a checkpoint fails, the job receives the error. Other writes are not affected. */
   async checkpoint(id: string, data: Value, options: RequestOptions): Promise<void> {
-    const { length } = encodeValue(data, "checkpoint").bytes;
-    if (length > maxLeaseDataBytes) {
-      throw new QuorateError(
-        "TOO_LARGE",
-        `The checkpoint has ${length} bytes; at most ${maxLeaseDataBytes} are allowed.`,
-      );
-    }
-    const put = { put: checkpointKey(this.#plan.name, id), value: copyValue(data, "checkpoint") as Value };
+    const put = {
+      put: checkpointKey(this.#plan.name, id),
+      value: copyValue(data, "checkpoint", maxLeaseDataBytes) as Value,
+    };
     const earlier = this.#writes;
     const written = earlier.then(() => this.#commit(put, options));
     this.#writes = Promise.allSettled([written]).then(() => earlier);

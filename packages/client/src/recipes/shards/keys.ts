@@ -1,7 +1,6 @@
 /** The changes of a shard set's keys. Each is applied again to the stored set if another change came first. */
 import { invalidArgument, QuorateError } from "@quorate/base";
 import type { Assignment } from "@quorate/protocol";
-import { encodeValue } from "../../encoding/values.ts";
 import { requireRecipeName } from "../recipe.ts";
 
 /** With these limits, the assignment stays within the store's size limit for one value. */
@@ -81,7 +80,7 @@ function checkedKeys(keys: readonly string[]): readonly string[] {
 }
 
 function requireRoom(keys: readonly string[]): readonly string[] {
-  if (keys.length <= maxShards && encodeValue(keys, "list of shard keys").bytes.length <= maxKeysBytes) {
+  if (keys.length <= maxShards && Buffer.byteLength(JSON.stringify(keys)) <= maxKeysBytes) {
     return keys;
   }
   throw new QuorateError(
