@@ -111,17 +111,16 @@ export const quorate: Database<Cluster> = {
       hash.update(JSON.stringify(state));
     }
     if (selected.includes("queue")) hash.update(await digestOf(node));
-    let page = await client.kv.list({ prefix: "" }, { consistency: "local" });
-    const { revision } = page;
-    for (;;) {
+    let revision = 0;
+    for await (const page of client.kv.pages({ prefix: "" }, { consistency: "local" })) {
+      revision = page.revision;
       for (const { key, bytes, format, createRevision, modRevision, version, session } of page.entries) {
         hash
           .update(JSON.stringify([key, format, createRevision, modRevision, version, session]))
           .update(bytes);
       }
-      if (page.cursor === undefined) return { revision, hash: hash.digest("hex") };
-      page = await client.kv.list({ prefix: "" }, { consistency: "local", revision, cursor: page.cursor });
     }
+    return { revision, hash: hash.digest("hex") };
   },
 };
 

@@ -47,7 +47,7 @@ const options = { visibilityTimeoutMs: 1_500 };
 async function remaining(queue: Queue<number>): Promise<number[]> {
   const bodies: number[] = [];
   for (const state of ["inFlight", "delayed", "heldBack", "ready", "dead"] as const) {
-    bodies.push(...(await queue.peek(state, { limit: 10_000 })).map(({ body }) => body));
+    for (const { body } of await queue.peek(state)) bodies.push(body);
   }
   return bodies;
 }

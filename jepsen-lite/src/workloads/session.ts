@@ -31,9 +31,9 @@ function openWorker(context: WorkerContext): Worker {
   const { client, random } = context;
   const unique = uniqueValues(context.worker);
   let owner: Cluster | undefined;
-  const sessions = async () => (await client.sessions.list({ limit: 10_000 })).map(({ session }) => session);
+  const sessions = async () => (await client.sessions.list()).map(({ session }) => session);
   const keys = async (): Promise<Attachment[]> =>
-    (await client.kv.list({ prefix }, { limit: 10_000 })).entries.map(({ value, session }) => ({
+    (await client.kv.list({ prefix })).entries.map(({ value, session }) => ({
       key: value as number,
       session,
     }));

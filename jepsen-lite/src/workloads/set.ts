@@ -25,15 +25,10 @@ const prefix = "set/";
 
 async function readAll({ kv }: Cluster): Promise<Contents> {
   const contents: Contents = { elements: [], duplicates: [] };
-  let cursor: string | undefined;
-  do {
-    const page = await kv.list({ prefix }, cursor === undefined ? {} : { cursor });
-    for (const { value, version } of page.entries) {
-      contents.elements.push(value as number);
-      if (version > 1) contents.duplicates.push(value as number);
-    }
-    cursor = page.cursor;
-  } while (cursor !== undefined);
+  for (const { value, version } of (await kv.list({ prefix })).entries) {
+    contents.elements.push(value as number);
+    if (version > 1) contents.duplicates.push(value as number);
+  }
   return contents;
 }
 

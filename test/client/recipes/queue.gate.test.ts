@@ -16,7 +16,7 @@ const failsWith = (call: Promise<unknown>, code: string) =>
 scenario("keeps the order and format of bodies, and leaves nothing behind", async (cluster, world) => {
   const queue = cluster.queue("a/b");
   expect(await queue.tryReceive()).toBeUndefined();
-  const bodies = [{ n: [1] }, "1", null, Uint8Array.of(255)];
+  const bodies = [{ n: [1] }, "1", null, Buffer.of(255)];
   for (const body of bodies) await queue.send(body);
   {
     await using message = await queue.receive();

@@ -71,7 +71,7 @@ function test(title: string, body: (job: Job) => Promise<void>): void {
 }
 
 describe("a retry", () => {
-  for (const checkpoint of [{ customer: 60 }, "60", null, new Uint8Array(65_536).fill(7)]) {
+  for (const checkpoint of [{ customer: 60 }, "60", null, Buffer.alloc(65_536).fill(7)]) {
     test(`continues with the id, the time and a checkpoint of type ${checkpoint?.constructor.name}`, async (job) => {
       job.checkpoint = checkpoint;
       const schedule = job.start();
@@ -190,8 +190,8 @@ describe("a retry", () => {
   });
 
   test("works while the store is full", async (job) => {
-    job.checkpoint = new Uint8Array(65_536);
-    await job.cluster.kv.put("filler", new Uint8Array(1_048_576));
+    job.checkpoint = Buffer.alloc(65_536);
+    await job.cluster.kv.put("filler", Buffer.alloc(1_048_576));
     await job.cluster.setLimits({ quotaBytes: 1_048_576 });
     const schedule = job.start();
     await job.failAt(1);
