@@ -147,12 +147,17 @@ export function storeCommands(basics: Basics): fc.Arbitrary<Command> {
       (transaction) => transactionProblem(transaction) === undefined,
     ),
     fc.record({ kind: fc.constant("setLimits" as const), limits }),
-    fc.record({
-      kind: fc.constant("advanceKeyClock" as const),
-      leaderTerm: counts,
-      clockMs: naturals,
-      revision: naturals,
-    }),
+    fc.record(
+      {
+        kind: fc.constant("advanceKeyClock" as const),
+        leaderTerm: counts,
+        clockMs: naturals,
+        revision: naturals,
+        wallMs: counts,
+        downUntilMs: naturals,
+      },
+      { requiredKeys: ["kind", "leaderTerm", "clockMs", "revision"] },
+    ),
     fc.record({ kind: fc.constant("bumpRevision" as const), revision: counts }),
     fc.record({
       kind: fc.constant("startRevision" as const),

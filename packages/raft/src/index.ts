@@ -11,6 +11,7 @@ export type {
   NodeEvent,
   NodeStatus,
   PeerStatus,
+  QuorumTime,
   RaftNode,
   RaftRequests,
   RaftStatus,

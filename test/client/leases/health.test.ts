@@ -110,7 +110,7 @@ describe("cluster.metrics()", () => {
         sessions: { opened: 1, expired: 0 },
         leases: { held: [], acquired: 1, ended: { released: 1 } },
       });
-      world.crash(world.leader!);
+      world.crash(world.leader!, { silent: true });
       await a.kv.put("k", "after");
       const { requests } = a.metrics();
       expect(requests.write).toMatchObject({ completed: 14, failed: 0 });

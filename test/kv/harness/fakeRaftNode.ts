@@ -15,6 +15,7 @@ import {
   type NodeEvent,
   type NodeId,
   type NodeStatus,
+  type QuorumTime,
   type RaftNode,
   type ReadPoint,
   type StateMachine,
@@ -35,6 +36,7 @@ export class FakeRaftNode implements RaftNode<CommandResult> {
   reads = 0;
   hasCaughtUp = true;
   isCurrent = true;
+  readonly hasRecentRead = true;
   firstVersion = 1;
   readonly admitted: Promise<void> = Promise.resolve();
   /** Return a promise to delay or fail the proposal. */
@@ -139,6 +141,14 @@ export class FakeRaftNode implements RaftNode<CommandResult> {
   }
 
   markUsed(): void {}
+
+  holdReads(): never {
+    throw new Error("This node never follows an outage.");
+  }
+
+  quorumTime(): QuorumTime {
+    return { earliestMs: 0, latestMs: 1 };
+  }
 
   logWrites(): Latencies {
     return new Histogram().read();

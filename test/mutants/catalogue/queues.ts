@@ -10,7 +10,7 @@ export const queues: readonly Mutant[] = [
     source: "a key must never expire early",
     file: "packages/kv/src/machine/keyExpiry.ts",
     find: "  keyTimers.clockMs = clockMs;\n",
-    replace: "  startTimers(context, revision);\n  keyTimers.clockMs = clockMs;\n",
+    replace: "  startTimers(context, revision, downUntilMs);\n  keyTimers.clockMs = clockMs;\n",
     killedBy: "test/client/recipes/keyTtl.gate.test.ts",
     search: swarmRuns("key expiry"),
   },

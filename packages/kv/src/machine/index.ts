@@ -33,9 +33,11 @@ export {
   type StoredCommand,
   smallImageBytes,
 } from "./hostedState.ts";
+export { hasTimerBacklog, outageReading } from "./keyExpiry.ts";
 export { canGrant } from "./leaseWaiters.ts";
 export { bytesOfNamespace, isNearlyFull, quotaWarning, warningShare } from "./limits.ts";
 export { type Change, type History, type RevisionRecord, recordAfter } from "./mvcc/history.ts";
+export { downMsOf, firstDueMs } from "./mvcc/keyTimers.ts";
 export { pairOf } from "./mvcc/pairRecord.ts";
 export { defaultThresholds, type StoreThresholds } from "./mvcc/thresholds.ts";
 export { createKeyMap, createOrderedMap, type OrderedMap } from "./orderedMap.ts";

@@ -9,7 +9,7 @@
  */
 import type { ByteString, CommandOf, Format, MessageState } from "@quorate/protocol";
 import { addToDigest, hashOfKey, hashOfValue, mixNumber, type PairsDigest } from "./mvcc/digest.ts";
-import type { KeyTimers, MessageTimer } from "./mvcc/keyTimers.ts";
+import { type KeyTimers, type MessageTimer, timersOf } from "./mvcc/keyTimers.ts";
 import {
   compareKeys,
   createKeyMap,
@@ -354,7 +354,6 @@ export function firstOfKey({ queues }: Pick<Store, "queues">, message: Message):
 /** Adds a message to the maps and counts if `sign` is 1, or removes it if `sign` is -1. */
 function index(store: Store, queue: QueueState, message: Message, sign: 1 | -1): void {
   const { id, state, timer, delivery } = message;
-  const { pending, running } = store.keyTimers;
   update(queue.messages[state], id, message, sign);
   if (state === "ready") updateLine(queue, message, sign);
   if (state === "delayed") update(store.queues.delayed, message, undefined, sign);
@@ -365,7 +364,7 @@ function index(store: Store, queue: QueueState, message: Message, sign: 1 | -1):
   }
   const hasPlace = state === "dead" ? message.keepsPlace : message.orderingKey !== undefined;
   if (hasPlace) update(queue.keyed, message, undefined, sign);
-  if (timer !== undefined) update(timer.dueMs === 0 ? pending : running, timer, undefined, sign);
+  if (timer !== undefined) update(timersOf(store.keyTimers, timer), timer, undefined, sign);
   if (state === "inFlight" && lineOf(message) === "lastChance") queue.lastChanceInFlight += sign;
   addToDigest(store.digest, hashOfMessage(message), sign);
   const bytes = sign * bytesOfMessage(message);

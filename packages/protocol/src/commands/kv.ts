@@ -6,7 +6,9 @@ import {
   integer,
   nonNegative,
   optional,
+  positive,
   type Shape,
+  since,
   struct,
   union,
   type ValueOf,
@@ -85,6 +87,14 @@ export const kvCommands = {
     opcode: 30,
     since: 1,
     access: "internal",
-    fields: { leaderTerm: proposalTerm, clockMs: nonNegative, revision: nonNegative },
+    fields: {
+      leaderTerm: proposalTerm,
+      clockMs: nonNegative,
+      revision: nonNegative,
+      /** A Unix time that is not before the reading. An outage counts from it. */
+      wallMs: since(2, optional(positive)),
+      /** Set after an outage. A Unix time that is not after the reading. The outage counts up to it. */
+      downUntilMs: since(2, optional(nonNegative)),
+    },
   }),
 };

@@ -26,7 +26,7 @@ import { leaseCommands } from "./lease.ts";
 import { machineCommands } from "./machine.ts";
 import { queueCommands } from "./queue.ts";
 import { sequenceField, sessionCommands } from "./session.ts";
-import { txnCommands } from "./txn.ts";
+import { allOps, txnCommands } from "./txn.ts";
 
 export const commandSpecs = {
   ...kvCommands,
@@ -98,7 +98,7 @@ export type Origin = ValueOf<typeof originField>;
 export interface Proposal {
   readonly origin: Origin;
   readonly command: Command;
-  /** The leader's wall clock in Unix milliseconds. Only the delays of messages depend on it. */
+  /** The leader's wall clock in Unix milliseconds. Only the delays of messages depend on it, and see `setsTtl`. */
   readonly timeMs?: number;
 }
 
@@ -203,6 +203,14 @@ export function decodeProposal(bytes: Uint8Array): Decoded | Malformed {
 /** Returns whether the leader sets `timeMs` for a command, because it can start or end a grant, or change a queue. */
 export function needsTime({ kind }: Command): boolean {
   return kind in queueCommands || kind in leaseCommands || kind in sessionCommands;
+}
+
+/** Returns whether a command can give a key a TTL. Its `timeMs` is then a time that is not before the write. */
+export function setsTtl(command: Command): boolean {
+  if (command.kind !== "transaction") return command.kind === "put" && command.ttlMs !== undefined;
+  return allOps(command).some(
+    (op) => (op.kind === "put" && op.expiry) || (op.kind === "increment" && op.ttlMs),
+  );
 }
 
 function malformed({ problem, version }: ByteReader): Malformed {

@@ -124,6 +124,8 @@ export type Event =
     }
   /** Requests a read index. `Effects.reads` eventually reports exactly one outcome with the same `id`. */
   | { readonly kind: "readRequested"; readonly id: number }
+  /** Stops or resumes the confirmation of reads, also those of followers. Ignored unless this node leads `term`. */
+  | { readonly kind: "readsHeld"; readonly term: number; readonly isHeld: boolean }
   /** All writes up to and including `sequence` are durable. */
   | { readonly kind: "persisted"; readonly sequence: number }
   /** The result of a read in `Effects.loads`. */

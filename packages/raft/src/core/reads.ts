@@ -38,16 +38,20 @@ export function onReadIndexRequest(state: RaftState, from: MemberId, request: Re
   const read: LeaderRead = { kind: "remote", from, requestId: request.requestId };
   if (leaderState === undefined || request.term !== state.currentTerm) {
     rejectLeaderRead(state, read, "notLeader");
-  } else if (hasCommittedInTerm(state, leaderState) && isQuorumWith(state, from)) {
+  } else if (mayConfirm(state, leaderState) && isQuorumWith(state, from)) {
     respond(state, from, request.requestId, state.commitIndex);
   } else {
     admitRead(state, leaderState, read);
   }
 }
 
+export function holdReads({ leaderState, currentTerm }: RaftState, term: number, isHeld: boolean): void {
+  if (leaderState !== undefined && term === currentTerm) leaderState.holdsReads = isHeld;
+}
+
 /** Until a leader has committed an entry of its own term, its commit index may be stale (etcd#7331). */
-function hasCommittedInTerm(state: RaftState, leaderState: LeaderState): boolean {
-  return state.commitIndex >= leaderState.noopIndex;
+function mayConfirm(state: RaftState, leaderState: LeaderState): boolean {
+  return state.commitIndex >= leaderState.noopIndex && !leaderState.holdsReads;
 }
 
 /**
@@ -81,7 +85,7 @@ function respond(
 /** Starts one round for all waiting reads, unless a round is in flight. */
 export function startReadRound(state: RaftState, leaderState: LeaderState): void {
   if (leaderState.readRound !== undefined || leaderState.readsWaiting.length === 0) return;
-  if (!hasCommittedInTerm(state, leaderState)) return;
+  if (!mayConfirm(state, leaderState)) return;
   leaderState.token += 1;
   leaderState.readRound = {
     token: leaderState.token,

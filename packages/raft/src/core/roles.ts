@@ -91,6 +91,7 @@ export function becomeLeader(state: RaftState): void {
     quorumCheckMs: nowMs + options.electionTimeoutMaxMs,
     token: 0,
     readsWaiting: [],
+    holdsReads: false,
     readRound: undefined,
     transfer: undefined,
   };

@@ -205,6 +205,8 @@ export interface LeaderState {
   /** The newest read token of this term. */
   token: number;
   readsWaiting: LeaderRead[];
+  /** See the event `readsHeld`. */
+  holdsReads: boolean;
   readRound: ReadRound | undefined;
   transfer: TransferState | undefined;
 }

@@ -23,6 +23,7 @@ import { membersOf } from "./quorum.ts";
 import {
   expireForwardedReads,
   forwardReads,
+  holdReads,
   onReadIndexRequest,
   onReadIndexResponse,
   requestRead,
@@ -95,6 +96,9 @@ export function step(state: RaftState, event: Event, nowMs: number): void {
       break;
     case "readRequested":
       requestRead(state, event.id);
+      break;
+    case "readsHeld":
+      holdReads(state, event.term, event.isHeld);
       break;
     case "persisted":
       onPersisted(state, event.sequence);

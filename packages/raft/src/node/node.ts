@@ -43,6 +43,7 @@ import type {
   LowDisk,
   NodeEvent,
   NodeStatus,
+  QuorumTime,
   RaftNode,
   ReadPoint,
   SnapshotEvent,
@@ -235,6 +236,20 @@ class RunningNode<Result> implements RaftNode<Result> {
 
   get isCurrent(): boolean {
     return this.#probe?.isCurrent ?? false;
+  }
+
+  get hasRecentRead(): boolean {
+    return this.#probe?.hasRecentRead ?? false;
+  }
+
+  holdReads(term: number): () => void {
+    const hold = (isHeld: boolean): void => this.#driver?.push({ kind: "readsHeld", term, isHeld });
+    hold(true);
+    return () => hold(false);
+  }
+
+  quorumTime(): QuorumTime {
+    return this.#peers.quorumTime();
   }
 
   markUsed(): void {

@@ -12,7 +12,14 @@ import {
   type Refusal,
   randomHex,
 } from "@quorate/base";
-import { type MemberId, type MembershipView, type NodeId, nodeIdOf } from "../core/index.ts";
+import {
+  configurationOf,
+  type MemberId,
+  type MembershipView,
+  type NodeId,
+  nodeIdOf,
+  reachedByQuorum,
+} from "../core/index.ts";
 import type {
   BootstrapRecord,
   PeerHello,
@@ -30,7 +37,7 @@ import { Greeter } from "./greeter.ts";
 import type { LeadershipTransfer } from "./leadership.ts";
 import { isHeartbeatTooSlow } from "./options.ts";
 import { PeerRegistry } from "./peerRegistry.ts";
-import type { NodeEvent } from "./raftNode.ts";
+import type { NodeEvent, QuorumTime } from "./raftNode.ts";
 import { RollbackGuard } from "./rollbackGuard.ts";
 import type { StandingDriver } from "./standing/driver.ts";
 import type { RunningOptions } from "./startOptions.ts";
@@ -67,6 +74,8 @@ export class PeerTraffic<Result> {
   readonly #options: RunningOptions<Result>;
   readonly #ports: TrafficPorts;
   readonly #greeter: Greeter;
+  /** By how much the wall clock of a peer was ahead of `clock.bootMs()` when its hello arrived. */
+  readonly #clockOffsetsMs = new WeakMap<PeerHello, number>();
   #isStopped = false;
 
   constructor(options: RunningOptions<Result>, ports: TrafficPorts) {
@@ -151,6 +160,29 @@ export class PeerTraffic<Result> {
     if (!this.registry.isOutdated(to)) this.#options.transport.send(to, messages);
   }
 
+  /** See `RaftNode.quorumTime`. */
+  quorumTime(): QuorumTime {
+    const { clock, self } = this.#options;
+    const log = this.#ports.driver()?.state.log;
+    const ownMs = clock.wallMs();
+    const bootMs = clock.bootMs();
+    const timeOf = (id: MemberId): number | undefined => {
+      if (id === self) return ownMs;
+      const hello = this.registry.helloOf(id);
+      const offsetMs = hello && this.#clockOffsetsMs.get(hello);
+      return offsetMs === undefined ? undefined : Math.floor(bootMs + offsetMs);
+    };
+    const reached = (valueFor: (id: MemberId) => number): number =>
+      log === undefined ? 0 : reachedByQuorum(configurationOf(log), valueFor);
+    const earliestMs = reached((id) => timeOf(id) ?? 0);
+    // The own clock counts in any case, because the clocks of the peers may have been set since their hellos.
+    const latestMs = Math.max(ownMs, -reached((id) => -(timeOf(id) ?? Infinity)));
+    return {
+      earliestMs: Math.max(0, earliestMs),
+      latestMs: Math.max(0, latestMs < Infinity ? latestMs : ownMs) + 1,
+    };
+  }
+
   /** The warnings about what the members have said in their hellos. */
   warnings(): readonly Notice[] {
     const warnings = notices("ROLLED_BACK", this.rollback.warning);
@@ -184,7 +216,7 @@ export class PeerTraffic<Result> {
   }
 
   #transportHandlers(): TransportHandlers {
-    const { self: member, log, address, resolved, isVolatile } = this.#options;
+    const { self: member, clock, log, address, resolved, isVolatile } = this.#options;
     const { priority, heartbeatMs } = resolved;
     const supportedVersion = this.#supportedVersion;
     return {
@@ -194,7 +226,8 @@ export class PeerTraffic<Result> {
         const features = this.#options.features?.offered();
         const counters = this.rollback.counters();
         const fixed = { member, address, priority, heartbeatMs, supportedVersion, isVolatile };
-        return { ...fixed, clusterId, ...counters, features, precedence: this.duplicates.precedence };
+        const { precedence } = this.duplicates;
+        return { ...fixed, clusterId, ...counters, features, precedence, wallMs: clock.wallMs() };
       },
       sequence: () => this.#options.log.sequence,
       reached: (peer) => this.#guard(() => this.#reached(peer)),
@@ -248,6 +281,7 @@ export class PeerTraffic<Result> {
       return refusal;
     }
     this.registry.recordHello(peer);
+    if (peer.wallMs !== undefined) this.#clockOffsetsMs.set(peer, peer.wallMs - this.#options.clock.bootMs());
     if (this.#options.features !== undefined) this.#ports.leadership.peersChanged();
     if (peer.clusterId !== undefined) this.#contactedBy(peer);
     if (this.registry.isUnknownPeer(peer.member)) this.#retarget();

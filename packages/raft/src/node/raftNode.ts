@@ -237,6 +237,14 @@ export interface RaftRequests<Result, Change = ConfigurationChange> {
   close(): Promise<void>;
 }
 
+/** Bounds of the present time in Unix milliseconds. Both hold if only a minority of the wall clocks is wrong. */
+export interface QuorumTime {
+  /** The wall clocks of a quorum have reached this time. It is 0 if too few are known. */
+  readonly earliestMs: number;
+  /** Neither this node's wall clock nor those of a quorum have reached this time. */
+  readonly latestMs: number;
+}
+
 export interface RaftNode<Result> extends RaftRequests<Result> {
   /**
    * A scheduler that limits how long work runs in each turn of the event loop. The limit prevents the work from
@@ -250,6 +258,18 @@ export interface RaftNode<Result> extends RaftRequests<Result> {
   readonly hasCaughtUp: boolean;
   /** True if a linearizable read of this node has recently finished. Otherwise, the node may be missing changes. */
   readonly isCurrent: boolean;
+  /**
+   * Like `isCurrent`, but also false right after a pause of the process. It stays true during an ordinary change of
+   * leader, so a node that is elected without it follows an outage.
+   */
+  readonly hasRecentRead: boolean;
+  /**
+   * Keeps the leader of `term` from confirming any node's reads, until the returned function is called. To hold the
+   * first reads of the term too, call it from the event `roleChanged`.
+   */
+  holdReads(term: number): () => void;
+  /** Returns the time according to the voters. A peer's clock is known from its newest hello. */
+  quorumTime(): QuorumTime;
   /** The cluster version at which the cluster starts. It is 1 until this node is initialized. See `BootstrapRecord`. */
   readonly firstVersion: number;
   /** Resolves once the first challenges allow the node to start, or at once if it needs none. See `DuplicateGuard`. */

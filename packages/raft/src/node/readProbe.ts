@@ -65,6 +65,11 @@ export class ReadProbe {
     this.#limitMs = currentLimitMs(ports.driver.state.options.electionTimeoutMaxMs);
   }
 
+  /** See `RaftNode.hasRecentRead`. */
+  get hasRecentRead(): boolean {
+    return this.#ports.clock.nowMs() - this.#lastReadMs < this.#limitMs;
+  }
+
   /** The index of the first read under the present leader, once the state machine has run that far. */
   get firstIndex(): Index | undefined {
     return this.#contact?.firstIndex;

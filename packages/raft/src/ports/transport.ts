@@ -39,6 +39,8 @@ export interface PeerHello {
   readonly priority: number;
   /** See `RaftOptions.heartbeatMs`. It is used only for a warning. */
   readonly heartbeatMs?: number | undefined;
+  /** The peer's wall clock when it sent the hello. Release 0.1.0 omits it. */
+  readonly wallMs?: number | undefined;
   /** The peer's highest supported cluster version. See `ClusterVersions`. */
   readonly supportedVersion: number;
   /** True if the peer has no disk, and therefore loses its data when it stops. */

@@ -6,7 +6,7 @@
  *
  * An uninitialized node omits `cluster`. Only the dialler sends `to`, which names the node that it expects to reach.
  * The dialler adds `member=1` if that node is a member of its cluster. A greeting adds `greeting=1`.
- * A challenge has `challenge=1` instead of `to`. `precedence` and `heartbeat-ms` are optional.
+ * A challenge has `challenge=1` instead of `to`. `precedence`, `heartbeat-ms` and `wall-ms` are optional.
  * `cluster-version` is the latest cluster version that the node supports. It and `priority` default to 1.
  * A node that runs application-defined machines lists them in `features`, as in `features=ledger:2,seats:1`.
  */
@@ -38,6 +38,7 @@ export function writePeerHello(peer: PeerHello, versions: VersionRange, to?: Nod
     address: peer.address,
     priority: String(peer.priority),
     ...(peer.heartbeatMs && { "heartbeat-ms": String(peer.heartbeatMs) }),
+    ...(peer.wallMs && { "wall-ms": String(peer.wallMs) }),
     "cluster-version": String(peer.supportedVersion),
     ...(peer.features?.size ? { features: formatFeatures(peer.features) } : {}),
     ...(peer.isVolatile && { volatile: "1" }),
@@ -74,6 +75,7 @@ export function readPeerHello(hello: Hello): PeerHello | string {
     return fault("precedence", hello.precedence);
   }
   const heartbeatMs = readCount(hello["heartbeat-ms"]);
+  const wallMs = readCount(hello["wall-ms"]);
   return {
     member: memberId(node, incarnation),
     clusterId: cluster,
@@ -84,6 +86,7 @@ export function readPeerHello(hello: Hello): PeerHello | string {
     priority,
     supportedVersion,
     ...(heartbeatMs && { heartbeatMs }),
+    ...(wallMs && { wallMs }),
     ...(features && { features }),
     ...(precedence === undefined ? {} : { precedence }),
     ...(hello.volatile === "1" && { isVolatile: true }),

@@ -91,7 +91,7 @@ class HashSink implements Sink {
  * and the sizes of its other parts.
  */
 export function comparableDigest(state: StoreState): readonly [number, number] {
-  const { revision, bytes, pairs, digest, history, limits, sessions, leases } = state;
+  const { revision, bytes, pairs, digest, history, limits, sessions, leases, keyTimers } = state;
   const { oldestRevision, size } = history;
   return combineDigest(
     digest,
@@ -99,8 +99,8 @@ export function comparableDigest(state: StoreState): readonly [number, number] {
       revision,
       bytes,
       pairs.size,
-      state.keyTimers.clockMs,
-      state.keyTimers.running.size,
+      keyTimers.clockMs + keyTimers.downMs,
+      keyTimers.running.size + keyTimers.runningRecords.size,
       state.queues.bytes,
       state.queues.delayed.size,
       oldestRevision,

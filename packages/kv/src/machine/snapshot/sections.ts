@@ -158,6 +158,9 @@ type Local = "machineCode" | "supportedVersion" | "thresholds" | "generation";
 interface StoreRecord extends Omit<StoreState, InOtherSections | PartlyHere | Counts | Indexes | Local> {
   /** The key clock, which is the replicated time that key TTLs use. */
   clockMs: number;
+  /** See `KeyTimers`. Both are omitted if they are 0. */
+  wallMs?: number | undefined;
+  downMs?: number | undefined;
   /** The oldest revision that can be read. */
   oldestRevision: number;
 }
@@ -176,11 +179,17 @@ const store = section({
       historyBytes: integer(...storeLimitBounds.historyBytes),
       quotaBytes: integer(...storeLimitBounds.quotaBytes),
     }),
+    wallMs: since(2, optional(positive)),
+    downMs: since(2, optional(positive)),
   }),
-  list: (view) => [{ ...view, clockMs: view.keyTimers.clockMs, oldestRevision: view.history.oldestRevision }],
-  restore: each((state, { clockMs, oldestRevision, ...rest }) => {
+  list(view) {
+    const { clockMs, wallMs, downMs } = view.keyTimers;
+    const { oldestRevision } = view.history;
+    return [{ ...view, clockMs, wallMs: wallMs || undefined, downMs: downMs || undefined, oldestRevision }];
+  },
+  restore: each((state, { clockMs, wallMs = 0, downMs = 0, oldestRevision, ...rest }) => {
     Object.assign(state, rest);
-    state.keyTimers.clockMs = clockMs;
+    Object.assign(state.keyTimers, { clockMs, wallMs, downMs });
     state.history.oldestRevision = oldestRevision;
   }),
 });
@@ -362,6 +371,7 @@ const keyTimers = section({
     expiry: expiryField,
     revision: nonNegative,
     dueMs: nonNegative,
+    writtenMs: since(2, optional(positive)),
   }),
   list: (view) => view.keyTimers.byKey.values(),
   restore: each((state, timer) => {

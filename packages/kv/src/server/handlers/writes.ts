@@ -20,6 +20,7 @@ import {
   needsTime,
   type Proposal,
   type ResponseBody,
+  setsTtl,
   type WriteResponse,
 } from "@quorate/protocol";
 import type { RaftNode } from "@quorate/raft";
@@ -74,7 +75,7 @@ export class WriteRequests {
   readonly #options: WriteOptions;
   readonly #batcher: WriteBatcher;
   readonly #machines: MachineGate;
-  #bumping: Promise<unknown> | undefined;
+  #preparing: Promise<unknown> | undefined;
 
   constructor(ports: WritePorts, options: WriteOptions) {
     this.#ports = ports;
@@ -184,7 +185,7 @@ export class WriteRequests {
       settle(this.#ifLeader(noSpace));
       return;
     }
-    const stamped = needsTime(command) ? this.#stamp(proposal) : bytes;
+    const stamped = needsTime(command) || setsTtl(command) ? this.#stamp(proposal) : bytes;
     this.#batcher.add(
       guard.principal === undefined ? stamped : asPrincipal(stamped, guard.principal),
       isBatchable(command) ? cost.weight : Infinity,
@@ -197,12 +198,13 @@ export class WriteRequests {
 
   /** Adds what only the leader knows. Values that the client has set are replaced. */
   #stamp({ origin, command }: Proposal): Uint8Array {
-    const { clock, leadership } = this.#ports;
+    const { clock, leadership, node } = this.#ports;
     const completed =
       command.kind === "receiveMessages"
         ? { ...command, workers: leadership.current?.lines.workers(command.name) ?? unknownWorkers }
         : command;
-    return encodeProposal({ origin, command: completed, timeMs: clock.wallMs() });
+    const timeMs = needsTime(command) ? clock.wallMs() : node.quorumTime().latestMs;
+    return encodeProposal({ origin, command: completed, timeMs });
   }
 
   #response(outcome: Outcome): WriteResponse {
@@ -224,26 +226,31 @@ export class WriteRequests {
     return { kind: "failed", failure: { ...failure, outcome: hadNoEffect ? "none" : "unknown" } };
   }
 
-  /**
-   * Proposes a command. If the store is new, or if its revision is below `minRevision`, commits a higher revision
-   * first. Every leader does this, so no command gets a lower revision or fencing token, even after a leader change.
-   */
+  /** Proposes a command, after any preparation and after the commands that wait for it. */
   #propose(proposal: Uint8Array): Promise<{ readonly result: CommandResult }> {
-    const { host, node } = this.#ports;
-    const { minRevision = 0, revisionFromClock = false } = this.#options;
-    const isNew = revisionFromClock && host.store.revision === 0;
-    if (!isNew && host.store.revision >= minRevision && this.#bumping === undefined) {
-      return node.propose(proposal);
-    }
-    this.#bumping ??= this.#bump(isNew, minRevision).finally(() => {
-      this.#bumping = undefined;
+    const { node } = this.#ports;
+    this.#preparing ??= (this.#awaitOutageEnd()?.then(() => this.#bump()) ?? this.#bump())?.finally(() => {
+      this.#preparing = undefined;
     });
-    return this.#bumping.then(() => node.propose(proposal));
+    return this.#preparing?.then(() => node.propose(proposal)) ?? node.propose(proposal);
   }
 
-  /** A store that has not replayed its log yet also looks new. `startRevision` then has no effect. */
-  async #bump(isNew: boolean, minRevision: number): Promise<void> {
-    const { clock, node } = this.#ports;
+  /** After an outage, a command must not see the keys that expired in it. A read ends only once they are deleted. */
+  #awaitOutageEnd(): Promise<unknown> | undefined {
+    const { leadership, node } = this.#ports;
+    return leadership.current?.ready !== undefined || node.hasRecentRead ? undefined : node.readIndex();
+  }
+
+  /**
+   * If the store is new, or if its revision is below `minRevision`, commits a higher revision. Every leader does this,
+   * so no command gets a lower revision or fencing token, even after a leader change. A store that lacks entries also
+   * looks new. `startRevision` then has no effect.
+   */
+  #bump(): Promise<unknown> | undefined {
+    const { clock, host, node } = this.#ports;
+    const { minRevision = 0, revisionFromClock = false } = this.#options;
+    const isNew = revisionFromClock && host.store.revision === 0;
+    if (!isNew && host.store.revision >= minRevision) return undefined;
     const command = isNew
       ? ({
           kind: "startRevision",
@@ -251,7 +258,7 @@ export class WriteRequests {
           minRevision,
         } as const)
       : ({ kind: "bumpRevision", revision: minRevision } as const);
-    await node.propose(encodeProposal({ origin: { kind: "anonymous" }, command }));
+    return node.propose(encodeProposal({ origin: { kind: "anonymous" }, command }));
   }
 }
 

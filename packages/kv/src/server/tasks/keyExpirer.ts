@@ -5,18 +5,24 @@
  * or a delay, the leader writes no readings.
  */
 
-import { type Cancel, type Clock, type Logger, QuorateError } from "@quorate/base";
+import { type Cancel, type Clock, type Logger, QuorateError, sleep } from "@quorate/base";
 import { type ByteString, type CommandResult, encodeProposal } from "@quorate/protocol";
 import type { RaftNode } from "@quorate/raft";
-import type { StoreState } from "../../machine/index.ts";
+import {
+  downMsOf,
+  firstDueMs,
+  hasTimerBacklog,
+  outageReading,
+  type StoreState,
+} from "../../machine/index.ts";
 import { nextRecordMs } from "./sessionTracker.ts";
-import type { TermScope } from "./termScope.ts";
+import { proposeOwn, type TermScope } from "./termScope.ts";
 
 export interface KeyExpirerPorts {
-  readonly node: Pick<RaftNode<CommandResult>, "propose">;
+  readonly node: Pick<RaftNode<CommandResult>, "propose" | "quorumTime">;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly store: Pick<StoreState, "keyTimers" | "queues" | "revision">;
+  readonly store: Pick<StoreState, "keyTimers" | "queues" | "revision" | "version">;
 }
 
 /**
@@ -45,6 +51,20 @@ const maxEntries = 32;
 
 /** How often the leader looks at the wall clock while a message is delayed, because that clock can jump. */
 const wallCheckMs = 1_000;
+
+/**
+ * Counts the outage that preceded this term, and resolves once the keys that expired in it are deleted, or the term has
+ * ended. All entries of earlier terms must be applied.
+ */
+export async function countOutage(ports: KeyExpirerPorts, scope: TermScope): Promise<void> {
+  const { node, clock, store } = ports;
+  let isDone = store.version < 2 || store.keyTimers.byKey.size === 0;
+  while (!isDone && !scope.ended) {
+    const outcome = await proposeOwn(ports, outageReading(store, scope.leaderTerm, node.quorumTime()));
+    if (outcome === "applied") isDone = !hasTimerBacklog(store, store.revision);
+    else await sleep(clock, resolutionMs, scope);
+  }
+}
 
 /** Times are values of `clock.bootMs()`. */
 export class KeyExpirer {
@@ -96,21 +116,23 @@ export class KeyExpirer {
 
   /** Returns the time until `key` is due, or undefined if it has no timer. */
   remainingMs(key: ByteString): number | undefined {
-    const timer = this.#ports.store.keyTimers.byKey.get(key);
+    const { keyTimers } = this.#ports.store;
+    const timer = keyTimers.byKey.get(key);
     if (timer === undefined) return undefined;
     const { dueMs, expiry } = timer;
     if (dueMs === 0) return expiry.ttlMs;
-    const leftMs = Math.ceil(dueMs - (this.#ports.clock.bootMs() + this.#offsetMs));
+    const leftMs = Math.ceil(
+      dueMs - downMsOf(keyTimers, timer) - (this.#ports.clock.bootMs() + this.#offsetMs),
+    );
     // A deadline is rounded up, which must not turn a TTL of 60 s into 61 s.
     return Math.max(0, Math.min(expiry.ttlMs, leftMs));
   }
 
   /** Returns true if the last reading was applied, and left timers that were ready to start or to expire. */
   #isBehind(): boolean {
-    const { pending, running, clockMs } = this.#ports.store.keyTimers;
-    const canStart = (pending.minKey()?.revision ?? Infinity) <= this.#lastRevision;
-    const isDelayOver = (this.#ports.store.queues.delayed.minKey()?.atMs ?? Infinity) <= this.#lastWallMs;
-    return !this.#hasFailed && (canStart || isDelayOver || (running.minKey()?.dueMs ?? Infinity) <= clockMs);
+    const { store } = this.#ports;
+    const isDelayOver = (store.queues.delayed.minKey()?.atMs ?? Infinity) <= this.#lastWallMs;
+    return !this.#hasFailed && (isDelayOver || hasTimerBacklog(store, this.#lastRevision));
   }
 
   #nextReadingMs(): number {
@@ -125,11 +147,14 @@ export class KeyExpirer {
   #nextForTimersMs(): number {
     const startMs = this.#startMs;
     const lastMs = this.#lastMs;
-    const { running, clockMs } = this.#ports.store.keyTimers;
-    const dueMs = running.minKey()?.dueMs ?? Infinity;
+    const { keyTimers, version } = this.#ports.store;
+    const { clockMs, wallMs } = keyTimers;
+    const dueMs = firstDueMs(keyTimers);
     if (this.#isBehind()) return lastMs;
     const pendingMs = lastMs + Math.max(resolutionMs, this.#startWithinMs());
     if (!Number.isFinite(dueMs)) return pendingMs;
+    // The version was just raised, and an outage counts only from a reading that has a time.
+    if (version >= 2 && wallMs === 0) return lastMs + resolutionMs;
     const intervalMs = Math.min(maxRecordMs, Math.max(minRecordMs, (dueMs - clockMs) / 10));
     const recordMs = Math.min(lastMs + intervalMs, nextRecordMs(startMs, lastMs));
     return Math.max(lastMs + resolutionMs, Math.min(pendingMs, recordMs, dueMs - this.#offsetMs + 1));
@@ -161,7 +186,8 @@ export class KeyExpirer {
     this.#startWithin = { ms: minRecordMs, revision };
     this.#isProposing = true;
     const clockMs = Math.max(store.keyTimers.clockMs, Math.floor(this.#lastMs + this.#offsetMs));
-    const command = { kind: "advanceKeyClock", leaderTerm, clockMs, revision } as const;
+    const wallMs = store.version >= 2 ? node.quorumTime().latestMs : undefined;
+    const command = { kind: "advanceKeyClock", leaderTerm, clockMs, revision, wallMs } as const;
     const proposal = encodeProposal({
       origin: { kind: "anonymous" },
       command,

@@ -20,7 +20,7 @@ export class Leadership {
   constructor(ports: Omit<TermPorts, "limitedLogger">, options: TermOptions) {
     this.#ports = { ...ports, limitedLogger: limitLogger(ports.logger, ports.clock) };
     this.#options = options;
-    ports.host.observe({ applied: (applied) => this.#current?.applied(applied) });
+    ports.host.observe({ applied: (applied, { term }) => this.#current?.applied(applied, term) });
     this.#stopObserving = ports.node.observe((event) => {
       if (event.kind === "roleChanged") this.#roleChanged(event);
     });

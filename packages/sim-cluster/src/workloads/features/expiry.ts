@@ -1,5 +1,6 @@
 /** Writes keys that have a TTL, that are attached to a session, or that must stay. */
 import type { ClientCluster } from "@quorate/client/internal";
+import type { CommandOf } from "@quorate/protocol";
 import type { DeterministicRandom } from "../../environment/random.ts";
 import type { LoggedCommand } from "../referenceStore.ts";
 import type { Feature, FeatureContext, Timer } from "./feature.ts";
@@ -11,7 +12,10 @@ const putCount = 9;
 const maxCount = 10;
 
 interface Ttl extends Timer {
+  /** The TTL, less the outages that have counted towards it. */
+  forMs: number;
   readonly revision: number;
+  readonly writtenMs: number;
   /** The end on the key clock. It is set by the first reading that was taken after `revision`. */
   dueMs?: number;
 }
@@ -23,6 +27,8 @@ export class Expiry implements Feature<"expiry"> {
   /** The value of each key that is in `ends`. */
   readonly #counts = new Map<string, number>();
   readonly #context: FeatureContext;
+  /** The wall time of the last reading. */
+  #wallMs = 0;
 
   constructor(context: FeatureContext) {
     this.#context = context;
@@ -49,12 +55,12 @@ export class Expiry implements Feature<"expiry"> {
     await kv.delete(random.pick(keys));
   }
 
-  applied({ command, result, session }: LoggedCommand): void {
+  applied({ command, result, session, timeMs }: LoggedCommand): void {
     const { isEarly, nowMs, assert, store } = this.#context;
     const ends = this.#ends;
     const counts = this.#counts;
     const timer = (forMs?: number): Ttl | undefined =>
-      forMs ? { sinceMs: nowMs(), forMs, revision: store.revision } : undefined;
+      forMs ? { sinceMs: nowMs(), forMs, revision: store.revision, writtenMs: timeMs } : undefined;
     const [op] = command.kind === "transaction" ? command.onSuccess : [];
     if (op?.kind === "increment" && result.kind === "transacted") {
       const count = ends.has(op.key) ? (counts.get(op.key) ?? 0) : 0;
@@ -70,6 +76,7 @@ export class Expiry implements Feature<"expiry"> {
       ends.set(command.key, command.attached ? session : timer(command.ttlMs));
       counts.set(command.key, putCount);
     }
+    if (command.kind === "advanceKeyClock") this.#countOutage(command);
     for (const [key, end] of ends) {
       const exists = store.pairs.has(key);
       if (typeof end === "number") {
@@ -84,6 +91,18 @@ export class Expiry implements Feature<"expiry"> {
       }
       if (!exists) ends.delete(key);
     }
+  }
+
+  /** An outage counts from the last reading. For a timer that has not started, it counts from the write. */
+  #countOutage({ wallMs = 0, downUntilMs = 0 }: CommandOf<"advanceKeyClock">): void {
+    for (const end of this.#ends.values()) {
+      if (typeof end !== "object") continue;
+      const fromMs = end.dueMs === undefined ? end.writtenMs : this.#wallMs;
+      const outageMs = fromMs === 0 ? 0 : Math.max(0, downUntilMs - fromMs);
+      end.forMs -= outageMs;
+      if (end.dueMs !== undefined) end.dueMs -= outageMs;
+    }
+    this.#wallMs = wallMs;
   }
 
   finish(): Promise<void> {
