@@ -187,11 +187,48 @@ describe("a new client", () => {
     expect(error.code).toBe("WRONG_CLUSTER");
   });
 
-  it.each([400, 3_000])("warns if a successor responds after %i ms", async (dialMs) => {
+  it.each([400, 3_000])("leaves its cluster if a successor responds after %i ms", async (dialMs) => {
     expectWarnings(/QUORATE_OTHER_CLUSTER: ws:..10.0.0.3:7101 answered after this client had chosen/);
     const fake = await withSuccessor(dialMs);
-    await advance(fake.clock, 210, fake.connect().kv.get("k"));
+    const client = fake.connect();
+    const lease = await advance(fake.clock, 250, client.lease.acquire("job"));
     await fake.clock.pass(dialMs);
+    expect(lease.signal.reason).toMatchObject({ code: "LEASE_LOST", reason: "clusterChanged" });
+    for (const call of [() => client.kv.get("k"), () => client.kv.put("k", 1)]) {
+      expect(await advance(fake.clock, 4_000, errorFrom(call()))).toMatchObject({ code: "WRONG_CLUSTER" });
+    }
+    for (const id of "ab") await fake.node(id).stop();
+    fake.elect("c");
+    await advance(fake.clock, 4_000, client.kv.put("k", 1));
+    expect(fake.node("c").commands("put")).toBe(1);
+  });
+
+  it("leaves its cluster once a late successor has loaded its data", async () => {
+    expectWarnings(/QUORATE_OTHER_CLUSTER/);
+    const fake = await withSuccessor(400);
+    const rebuilt = fake.node("c");
+    const running = rebuilt.handler;
+    rebuilt.handler = reporting({ term: 0, leader: "", revision: 0 });
+    const client = fake.connect();
+    await advance(fake.clock, 250, client.kv.put("k", 1));
+    await fake.clock.pass(3_000);
+    await advance(fake.clock, 100, client.kv.put("k", 2));
+    rebuilt.handler = running;
+    fake.elect("a");
+    rebuilt.announce();
+    await fake.clock.pass(100);
+    expect((await advance(fake.clock, 2_000, errorFrom(client.kv.get("k")))).code).toBe("WRONG_CLUSTER");
+  });
+
+  it("stays with its cluster if an older one responds late", async () => {
+    expectWarnings(/QUORATE_OTHER_CLUSTER/);
+    const fake = await withSuccessor(400);
+    fake.store.revision = 2_000;
+    const client = fake.connect();
+    const lease = await advance(fake.clock, 250, client.lease.acquire("job"));
+    await fake.clock.pass(1_000);
+    await advance(fake.clock, 100, client.kv.put("k", 1));
+    expect(lease.signal.aborted).toBe(false);
   });
 
   it("waits only 200 ms for a silent endpoint", async () => {

@@ -72,12 +72,6 @@ export class ConnectionPool {
     return dial;
   }
 
-  /** Calls `fn` with the connection of each dial in progress that succeeds, however late. */
-  afterPendingDials(fn: (connection: Connection) => void): void {
-    // `#dial` records a failure.
-    for (const dial of this.#slowDials.values()) dial.then(fn, () => {});
-  }
-
   /** A dial that gets no response may be lost or only slow. The first one therefore continues beside its retries. */
   async #hedgedDial(endpoint: string): Promise<Connection> {
     const { dialTimeoutMs } = this.#options.limits;

@@ -9,19 +9,12 @@
  * The router never asks whether a slow leader has been replaced, because all clients of a busy leader would ask at
  * once. It stays connected to the other members, which announce a new leader.
  *
- * The router uses one cluster at a time. If the router finds no leader in that cluster, it can switch to another
- * cluster, for example after a restore (see `ClusterChoice`). The new cluster must have a leader, and one of its nodes
- * must be at a configured endpoint.
+ * The router uses one cluster at a time. It switches to a restored successor as soon as it finds one, and to any other
+ * cluster only if it finds no leader in its own (see `ClusterChoice`). The new cluster must have a leader, and one of
+ * its nodes must be at a configured endpoint.
  */
 
-import {
-  type Clock,
-  errorText,
-  QuorateError,
-  type Random,
-  type WarningCode,
-  withTimeout,
-} from "@quorate/base";
+import { type Clock, errorText, QuorateError, type Random, withTimeout } from "@quorate/base";
 import type { ReportedStatus } from "@quorate/protocol";
 import { ClusterChoice } from "./clusterChoice.ts";
 import type { Connection, ConnectionLimits } from "./connection.ts";
@@ -35,6 +28,7 @@ import {
   WarmConnections,
 } from "./discovery.ts";
 import { ConnectionPool, type PoolPorts, slowStepMs } from "./pool.ts";
+import { formatStatus, leads, likelySuccessor } from "./reportedStatus.ts";
 import { HomeRoute, LeaderRoute, type NodeStatus } from "./routes.ts";
 import { isRelated, surveyClusters } from "./survey.ts";
 
@@ -256,12 +250,13 @@ export class Router {
     return response;
   }
 
-  /** Closes idle connections, except those to the leader, the home node and possible leaders (see `#warmEndpoints`). */
+  /** Closes idle connections, except those to the leader, the home node and possible leaders, and those of rivals. */
   trim(): void {
     const kept = this.#warmEndpoints;
     const routed = [this.#leader.connection, this.#home.connection];
     for (const connection of this.#pool.open.values()) {
-      const isInUse = routed.includes(connection) || kept.includes(connection.endpoint);
+      const isInUse =
+        routed.includes(connection) || kept.includes(connection.endpoint) || this.#isRival(connection);
       if (!isInUse && connection.requestsInFlight === 0) {
         connection.close("UNUSED", "the client closed an idle connection");
       }
@@ -305,7 +300,7 @@ export class Router {
           const isCurrent = status.leader !== "" && configuration === connection.announcement.configuration;
           if (isCurrent) this.#membersExpireMs = this.clock.nowMs() + memberListMs;
         }
-        this.endpointSet.record(endpoint, formatStatus(status, this.#options));
+        this.endpointSet.record(endpoint, formatStatus(status, this.#options.omitsWarnings));
       }
       return { kind: "answered", connection, status };
     } catch (error) {
@@ -332,14 +327,13 @@ export class Router {
     if (found.kind === "undecided") return this.#refusal();
     // The other search may have finished its survey meanwhile.
     if (found.kind === "newest" && this.#needsSurvey) {
-      this.#cluster.switchTo(found.status.clusterId, found.status.revision);
-      this.endpointSet.setMembers(found.status.members);
+      this.#switchTo(found.status);
       this.#sawOtherCluster(sharesAddresses(found.endpoint));
       // The client remembers the newest cluster even so, or a restart of that one would send it to the older.
       if (found.conflict !== undefined) return found.conflict;
     }
-    if (this.#needsSurvey) this.#pool.afterPendingDials((late) => this.#checkLateAnswer(late));
     this.#needsSurvey = false;
+    this.#checkRivals();
     return search();
   }
 
@@ -415,16 +409,20 @@ export class Router {
   };
 
   #considerSwitch({ connection, status }: NodeStatus, mayStillRun: boolean): void {
-    const previous = this.#cluster.id;
-    if (previous === undefined || !this.#isInOtherCluster(connection)) return;
+    if (this.#cluster.id === undefined || !this.#isInOtherCluster(connection)) return;
     this.#otherClusterSinceMs ??= this.clock.nowMs();
     if (mayStillRun && this.clock.nowMs() - this.#otherClusterSinceMs < clusterSwitchMs) return;
-    const { clusterId } = connection;
-    this.#cluster.switchTo(clusterId, status.revision);
+    this.#switchTo(status);
+  }
+
+  #switchTo({ clusterId, revision, members }: ReportedStatus): void {
+    const previous = this.#cluster.id;
+    this.#cluster.switchTo(clusterId, revision);
+    this.endpointSet.setMembers(members);
+    if (previous === undefined || previous === clusterId) return;
     this.reconnectedMs = this.clock.nowMs();
     this.#otherClusterSinceMs = undefined;
     this.#leader.forgetTerms();
-    this.endpointSet.setMembers(status.members);
     this.#ports.logger.warn(
       { previous, clusterId },
       "The cluster was replaced. Sessions, leases and watches of the previous cluster have ended.",
@@ -582,14 +580,39 @@ export class Router {
     this.#hasSeenOtherCluster = true;
   }
 
-  /** The client may have used a cluster by now, and switching would end its sessions. It therefore only warns. */
-  #checkLateAnswer(late: Connection): void {
-    const other = [...this.#pool.open.values()].find((open) => isRelated(open, late));
-    if (other === undefined) return;
-    this.#sawOtherCluster(
-      `${late.endpoint} answered after this client had chosen its cluster. It is in cluster ${late.clusterId}, but ` +
-        `${other.endpoint} is in cluster ${other.clusterId}, and one of them is a restore or rebuild.`,
+  /** Returns true for a configured endpoint in another cluster of the client's lineage. */
+  #isRival(connection: Connection): boolean {
+    return (
+      this.endpointSet.configured.includes(connection.endpoint) && this.#ownBeside(connection) !== undefined
     );
+  }
+
+  #ownBeside(rival: Connection): Connection | undefined {
+    return [...this.#pool.open.values()].find((own) => this.#isUsable(own) && isRelated(own, rival));
+  }
+
+  /** A node's own requests name their cluster. A new client's survey finds the rivals that are connected. */
+  #checkRivals(): void {
+    if (this.#needsSurvey || this.#options.clusterId !== undefined) return;
+    for (const open of this.#pool.open.values()) if (this.#isRival(open)) void this.#checkRival(open);
+  }
+
+  /** Leaves the client's cluster if `rival` is in its successor, even if the client's cluster still works. */
+  async #checkRival(rival: Connection): Promise<void> {
+    const endpoints = [rival.endpoint, this.#ownBeside(rival)!.endpoint];
+    const [other, own] = await Promise.all(endpoints.map((endpoint) => this.fetchStatus(endpoint)));
+    if (other?.kind !== "answered" || own?.kind !== "answered" || !this.#isUsable(own.connection)) return;
+    this.#sawOtherCluster(
+      `${rival.endpoint} answered after this client had chosen its cluster. It is in cluster ${rival.clusterId}, but ` +
+        `${own.connection.endpoint} is in cluster ${own.connection.clusterId}, and one of them is a restore or rebuild.`,
+    );
+    // A node that is loading its data reports the revision 0, which would make an older cluster look newer.
+    if (own.status.revision === 0) return;
+    this.#cluster.record(own.connection.clusterId, own.status.revision);
+    if (!this.#isInOtherCluster(other.connection) || !this.#isReplacement(other)) return;
+    // As for a new client, calls fail for as long as both clusters could grant the same lock.
+    this.#needsSurvey = own.status.leader !== "";
+    this.#switchTo(other.status);
   }
 
   #membersChanged(): void {
@@ -600,9 +623,11 @@ export class Router {
   #observe(connection: Connection): void {
     if (connection.seesOtherCluster) this.#sawOtherCluster(sharesAddresses(connection.endpoint));
     this.#followAnnouncement(connection);
+    this.#checkRivals();
     connection.onAnnouncement(({ configuration }) => {
       if (connection.announcement.configuration !== configuration) this.#membersChanged();
       this.#followAnnouncement(connection);
+      this.#checkRivals();
       this.#discoveries.leader.hurry(this.known("leader"));
       this.#discoveries.home.hurry();
       this.#discoveries.current.hurry();
@@ -621,58 +646,4 @@ export class Router {
 
 function sharesAddresses(endpoint: string): string {
   return `The node at ${endpoint} shares addresses with another cluster.`;
-}
-
-function leads(status: ReportedStatus): boolean {
-  return status.role === "leader" && mayLead(status);
-}
-
-function mayLead({ standing, clusterId, recovering }: ReportedStatus): boolean {
-  return clusterId !== "" && standing !== "closed" && !recovering;
-}
-
-/**
- * Returns the node that is furthest along in an election, if any. If that node wins, it appends its buffered
- * writes in the same batch as the first entry of its term.
- */
-function likelySuccessor<SuccessBody extends { readonly status: ReportedStatus }>(
-  responses: readonly SuccessBody[],
-): SuccessBody | undefined {
-  const able = responses.filter(({ status }) => mayLead(status));
-  return (
-    able.find(({ status }) => status.role === "candidate") ??
-    able.find(({ status }) => status.role === "preCandidate")
-  );
-}
-
-/** The warnings that can explain why a node does not serve. Another would read as a false cause. */
-const outageCodes: readonly WarningCode[] = [
-  "JOINING",
-  "BOOTSTRAP_REJECTED",
-  "NOT_MEMBER",
-  "REMOVED",
-  "RECOVERING",
-  "ROLLED_BACK",
-  "QUORUM_LOST",
-  "OTHER_CLUSTER",
-  "REFUSED_BY_PEER",
-  "PEER_OUTDATED",
-  "LINK_BROKEN",
-  "ELECTION_TIMEOUT_SHORT",
-  "ELECTIONS_REPEATING",
-  "DISK_STALLED",
-];
-
-/** Summarizes a node's status for error messages. */
-function formatStatus(status: ReportedStatus, { omitsWarnings }: RouterOptions): string {
-  const { role, term, leader, standing } = status;
-  const warning = status.warnings.findLast(({ code }) => outageCodes.includes(code))?.message;
-  const why = warning === undefined || omitsWarnings ? "" : ` (${warning})`;
-  if (standing === "closed") return "shutting down";
-  if (standing === "client") return "not a member";
-  if (status.recovering) return `the node is recovering and cannot vote${why}`;
-  if (status.clusterId === "") return `the cluster is not bootstrapped yet${why}`;
-  if (role === "leader") return `leader in term ${term}`;
-  if (leader === "") return `no known leader in term ${term}${why}`;
-  return `follower of ${leader} in term ${term}`;
 }
