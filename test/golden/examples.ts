@@ -174,7 +174,10 @@ export const commandExamples = examples<Command>({
   setLimits: [{ limits }, { limits: {} }],
   checkHash: [{ index, digest: [1, 0xffffffff], node: "a", machines: [{ name, results: 1, state: 2 }] }],
   raiseVersion: [{ leaderTerm: 2, version: 3, release: "1.2.3" }],
-  advanceKeyClock: [{ leaderTerm: 3, clockMs: 70_000, revision }],
+  advanceKeyClock: [
+    { leaderTerm: 3, clockMs: 70_000, revision },
+    { leaderTerm: 3, clockMs: 70_000, revision, wallMs: 1.9e12, downUntilMs: 1.8e12 },
+  ],
   bumpRevision: [{ revision }],
   openAliasedSession: [{ alias, ttlMs: 9e12 }],
   closeAliasedSession: [{ alias }],
@@ -547,7 +550,10 @@ export const responseExamples = examples<ResponseBody>({
     },
   ],
   watchProgress: [{ revision }],
-  snapshotTaken: [{ snapshot: "s", index, term, revision, membership }],
+  snapshotTaken: [
+    { snapshot: "s", index, term, revision, membership },
+    { snapshot: "s", index, term, revision, membership, pinned: { voters: ["a"], learners: ["b"] } },
+  ],
   snapshotPart: [{ bytes: value }],
 });
 

@@ -231,7 +231,7 @@ const snapshotPolicy: CallPolicy = {
 export async function takeSnapshot(ports: RequestPorts, options: RequestOptions): Promise<StoreSnapshot> {
   const header = await requestSnapshot(ports, { kind: "takeSnapshot" }, options);
   if (header.kind !== "snapshotTaken") throw unexpectedResponse("a snapshot request", header, "none");
-  const { snapshot, index, term, revision, membership } = header;
+  const { snapshot, index, term, revision, membership, pinned = { voters: [], learners: [] } } = header;
   let isStarted = false;
   async function* parts(): AsyncGenerator<Uint8Array, void> {
     for (let part = 0; ; part += 1) {
@@ -253,6 +253,7 @@ export async function takeSnapshot(ports: RequestPorts, options: RequestOptions)
     raftTerm: term,
     revision,
     members: memberList(membership),
+    pinned,
     content() {
       if (isStarted) throw new Error("The content of a snapshot can be read only once.");
       isStarted = true;

@@ -19,7 +19,7 @@ import {
   readDirectoryStore,
 } from "@quorate/node/restore";
 import { type Command, type CommandResult, encodeProposal, type Origin } from "@quorate/protocol";
-import { asIndex, asTerm, type NodeId } from "@quorate/raft";
+import { asIndex, asTerm, type NodeId, votersOnly } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
 import { temporaryDirectory } from "../../harness/temporaryDirectory.ts";
 import { acquireCommand } from "../../kv/machine/harness/leaseFixture.ts";
@@ -72,7 +72,12 @@ async function madeOf(
 ): Promise<{ made: NewCluster; found: DirectoryStore }> {
   const directory = temporaryDirectory();
   const made = await makeNewCluster(
-    { store, lastIncluded: { index: asIndex(index), term: asTerm(3) }, clusterId: "c".repeat(32) },
+    {
+      store,
+      lastIncluded: { index: asIndex(index), term: asTerm(3) },
+      clusterId: "c".repeat(32),
+      configuration: votersOnly([]),
+    },
     {
       ...options,
       directory,
@@ -100,6 +105,38 @@ describe("a restored cluster", () => {
     expect(found.lastIncluded.index).toBeGreaterThan(index);
     expect(found.lastIncluded.term).toBe(3);
   });
+
+  it.each([
+    [2, 1_500, "1500 keys have expired", 2],
+    [1, null, "The TTLs of keys continue where they stopped", 1_502],
+  ])(
+    "counts the age of the data towards TTLs at version %i, and says so",
+    async (version, keysExpired, line, left) => {
+      const old = oldStore();
+      old.apply({ kind: "raiseVersion", leaderTerm: 3, version, release: "0.2.0" });
+      const put = {
+        kind: "put",
+        value: new Uint8Array(),
+        format: "text",
+        condition: { kind: "none" },
+      } as const;
+      for (let at = 0; at < 1_500; at += 1) old.apply({ ...put, key: `code/${at}`, ttlMs: 60_000 });
+      old.apply({ ...put, key: "lasting", ttlMs: 120_000 });
+      const wallMs = version === 2 ? Date.now() - 90_000 : undefined;
+      for (const _ of [1, 2]) {
+        old.apply({
+          kind: "advanceKeyClock",
+          leaderTerm: 3,
+          clockMs: 5,
+          revision: old.store.revision,
+          wallMs,
+        });
+      }
+      const { made, found } = await madeOf(old);
+      expect([made.keysExpired, found.store.pairs.size]).toEqual([keysExpired, left]);
+      expect(formatNewCluster(made).join(" ")).toContain(line);
+    },
+  );
 
   it("grants no lease during the restore or for the longest old TTL", async () => {
     const { made, found } = await madeOf(oldStore());

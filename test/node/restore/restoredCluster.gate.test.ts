@@ -27,8 +27,13 @@ function restored(
     const { host, raft } = stage.cluster.leader()!.running!.store!;
     const restoration = restoreContent();
     for (const piece of writeContent(viewOf(host.store))) restoration.add(piece);
-    const { appliedIndex: index, term, clusterId = "" } = raft.status();
-    const backup = { store: restoration.finish(), lastIncluded: { index, term }, clusterId };
+    const { appliedIndex: index, term, clusterId = "", configuration } = raft.status();
+    const backup = {
+      store: restoration.finish(),
+      lastIncluded: { index, term },
+      clusterId,
+      configuration: configuration!,
+    };
     world.partition(["holder"]);
     for (const each of stage.cluster.hosts) stage.cluster.wipe(each);
 

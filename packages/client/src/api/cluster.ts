@@ -221,6 +221,8 @@ export interface StoreSnapshot {
   readonly raftTerm: number;
   readonly revision: number;
   readonly members: MemberList;
+  /** The ids of the nodes that an operator has promoted or demoted. A node of 0.1.0 reports none. */
+  readonly pinned: { readonly voters: readonly string[]; readonly learners: readonly string[] };
   /**
    * Streams the snapshot in chunks of at most 1 MiB. Can be called only once. Rejects with `INVALID_ARGUMENT`
    * if the node restarts or the stream is not read for a minute. In that case, take another snapshot.

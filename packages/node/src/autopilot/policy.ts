@@ -47,7 +47,7 @@ export interface ClusterView {
   readonly healthOf: (member: MemberId) => MemberHealth;
 }
 
-const noDirectives: Directives = {
+export const noDirectives: Directives = {
   targetVoters: 0,
   pinnedVoters: [],
   pinnedLearners: [],

@@ -1,6 +1,6 @@
 /** Saves, inspects and restores backup files. */
 import { QuorateError } from "@quorate/base";
-import type { MemberList, StoreSnapshot } from "@quorate/client";
+import type { StoreSnapshot } from "@quorate/client";
 import { withVersionCheck } from "@quorate/kv";
 import {
   comparableDigest,
@@ -17,6 +17,7 @@ import {
   type Configuration,
   type ConfigurationAt,
   isMemberId,
+  isNodeId,
   type Learner,
   type Member,
   membersOf,
@@ -30,8 +31,9 @@ import {
   writeSnapshotFile,
 } from "@quorate/storage";
 import { replaceDirectory } from "@quorate/storage/internal";
+import { noDirectives } from "../autopilot/policy.ts";
 import { assertWholeLog, makeNewCluster, readDirectoryStore } from "./directoryStore.ts";
-import type { NewCluster, NewClusterOptions, OnProgress } from "./newCluster.ts";
+import { lastingDirectives, type NewCluster, type NewClusterOptions, type OnProgress } from "./newCluster.ts";
 
 /** A summary of a snapshot file that was fully read and verified. */
 export interface SnapshotSummary {
@@ -76,7 +78,8 @@ export async function saveDirectory(
     );
   }
   assertWholeLog(found);
-  const { store, lastIncluded, clusterId, configuration } = found;
+  const { store, lastIncluded, clusterId } = found;
+  const configuration = { ...found.configuration, directives: lastingDirectives(found) };
   const at: ConfigurationAt = { index: asIndex(0), configuration };
   const metadata = { lastIncluded, chain: 0, configuration: at, membership: { clusterId, genesis: 0 } };
   await writeSnapshotFile(path, metadata, writeBackup(viewOf(store)), (bytes) =>
@@ -95,7 +98,7 @@ export async function saveStoreSnapshot(
   const metadata = {
     lastIncluded: { index: asIndex(index), term: asTerm(raftTerm) },
     chain: 0,
-    configuration: { index: asIndex(0), configuration: configurationOf(members) },
+    configuration: { index: asIndex(0), configuration: configurationOf(snapshot) },
     membership: { clusterId: members.clusterId, genesis: 0 },
   };
   await writeSnapshotFile(path, metadata, snapshot.content(), (bytes) => onProgress?.("Saving", bytes));
@@ -114,7 +117,7 @@ async function* counted(
   }
 }
 
-function configurationOf({ members }: MemberList): Configuration {
+function configurationOf({ members: { members, targetVoters }, pinned }: StoreSnapshot): Configuration {
   const voters: Member[] = [];
   const learners: Learner[] = [];
   for (const { member, endpoint, role, promotes } of members) {
@@ -123,7 +126,10 @@ function configurationOf({ members }: MemberList): Configuration {
     if (role === "voter") voters.push(one);
     else learners.push({ ...one, promotes, replaces: undefined });
   }
-  return { voters, outgoing: [], learners };
+  const pinnedVoters = pinned.voters.filter(isNodeId);
+  const pinnedLearners = pinned.learners.filter(isNodeId);
+  const directives = { ...noDirectives, targetVoters, pinnedVoters, pinnedLearners };
+  return { voters, outgoing: [], learners, directives };
 }
 
 /** `file` is the result of `inspectSnapshotFile`, which verifies the checksum. */
@@ -180,8 +186,12 @@ export async function restoreSnapshot(
   { dataDir, nodeId, ...options }: { readonly dataDir: string; readonly nodeId: NodeId } & NewClusterOptions,
 ): Promise<NewCluster> {
   const { store, summary } = await loadSnapshot(path, file, options.onProgress);
-  const { lastIncluded } = file.header;
+  const {
+    lastIncluded,
+    configuration: { configuration },
+  } = file.header;
+  const from = { store, lastIncluded, configuration, clusterId: summary.clusterId };
   return replaceDirectory(dataDir, {}, (directory) =>
-    makeNewCluster({ store, lastIncluded, clusterId: summary.clusterId }, { directory, nodeId, ...options }),
+    makeNewCluster(from, { directory, nodeId, ...options }),
   );
 }

@@ -7,31 +7,39 @@
  *   its attached keys as locks.
  * - The revision rises to that of a new cluster, so that new fencing tokens are higher than all old ones.
  * - No lease is granted during a grace period, because old holders may use their leases for one more TTL.
+ *
+ * The time since the store was saved counts as an outage, so keys may expire.
  */
 
 import { extendChecksum, invalidArgument, type Random, randomHex, successorId } from "@quorate/base";
-import { firstRevision, withVersionCheck } from "@quorate/kv";
+import { firstRevision, targetVoters, withVersionCheck } from "@quorate/kv";
 import {
   applyEntry,
   beginGrace,
   bumpRevision,
   createStore,
+  hasTimerBacklog,
+  outageReading,
   requiredGraceMs,
   restoreContent,
   type StoreState,
   viewOf,
   writeContent,
 } from "@quorate/kv/machine";
-import { encodeProposal } from "@quorate/protocol";
+import { type Command, encodeProposal } from "@quorate/protocol";
 import {
   asIndex,
+  type Configuration,
+  type Directives,
   type Entry,
   type LastIncluded,
   type LogStore,
   memberId,
+  type NodeId,
   type SnapshotHeader,
   votersOnly,
 } from "@quorate/raft";
+import { noDirectives } from "../autopilot/policy.ts";
 
 /** A store and the last entry applied to it. */
 export interface StoreAt {
@@ -42,6 +50,9 @@ export interface StoreAt {
 /** The store of the cluster that a new cluster replaces. */
 export interface Predecessor extends StoreAt {
   readonly clusterId: string;
+  readonly configuration: Configuration;
+  /** See `NodeStatus.initialVoters`. Default: the number of voters in `configuration`. */
+  readonly initialVoters?: number | undefined;
 }
 
 /** Reports how many bytes of a snapshot have been processed in `step`. `totalBytes` may be unknown. */
@@ -59,7 +70,7 @@ export interface NewClusterOptions {
    * lease.
    */
   readonly skipGracePeriod?: boolean;
-  /** The time from which the new cluster's first revision is computed. Default: the current time. */
+  /** The time that decides the first revision, and which keys have expired. Default: the current time. */
   readonly now?: Date;
   /**
    * A lower bound for the first revision. Required if that of a new cluster is not above the store's revision.
@@ -75,6 +86,9 @@ export interface NewCluster {
   readonly sessionsEnded: number;
   /** The number of ended sessions with an infinite TTL. Their owners might keep using their leases indefinitely. */
   readonly infiniteSessionsEnded: number;
+  /** The number of keys whose TTL has ended since the store was saved. Null at cluster version 1. */
+  readonly keysExpired: number | null;
+  readonly targetVoters: number;
   /** The length of the grace period, counted from the first election. 0 if the grace period was skipped. */
   readonly graceMs: number;
   readonly lastIncluded: LastIncluded;
@@ -92,16 +106,22 @@ export async function bootstrapFromStore(
   const ttls = [...store.sessions.values()]
     .filter(({ alias }) => alias === undefined)
     .map(({ ttlMs }) => ttlMs);
-  const lastIncluded = resetStore(from, skipGracePeriod, startRevision(store, options), now.getTime());
+  const { lastIncluded, keysExpired } = resetStore(
+    from,
+    skipGracePeriod,
+    startRevision(store, options),
+    now.getTime(),
+  );
   const member = memberId(log.identity.nodeId, log.identity.incarnation);
   const configuration = votersOnly([{ id: member, address }]);
   const clusterId = successorId(randomHex(random, 32), from.clusterId);
   await log.initialize({ clusterId, configuration });
+  const directives = directivesFor(log.identity.nodeId, from);
   const { bytes, checksum } = measure(writeContent(viewOf(store)));
   const header: SnapshotHeader = {
     lastIncluded,
     chain: 0,
-    configuration: { index: asIndex(0), configuration },
+    configuration: { index: asIndex(0), configuration: { ...configuration, directives } },
     bytes,
     checksum,
   };
@@ -119,9 +139,33 @@ export async function bootstrapFromStore(
     revision: store.revision,
     sessionsEnded: ttls.length,
     infiniteSessionsEnded: ttls.filter((ttlMs) => ttlMs === Infinity).length,
+    keysExpired,
+    targetVoters: lastingDirectives(from).targetVoters,
     graceMs: store.graceMs,
     lastIncluded,
   };
+}
+
+/** Returns the directives that do not refer to incarnations, with the target that is in effect. */
+export function lastingDirectives({
+  configuration,
+  initialVoters = configuration.voters.length,
+}: Pick<Predecessor, "configuration" | "initialVoters">): Directives {
+  const { pinnedVoters, pinnedLearners } = configuration.directives ?? noDirectives;
+  return {
+    ...noDirectives,
+    targetVoters: targetVoters({ configuration, initialVoters }),
+    pinnedVoters,
+    pinnedLearners,
+  };
+}
+
+/** The first member must vote. The default target stays a default, so that a single node is not asked to reach it. */
+function directivesFor(first: NodeId, from: Predecessor): Directives {
+  const kept = lastingDirectives(from);
+  const isDefault = kept.targetVoters === targetVoters({ configuration: undefined, initialVoters: 1 });
+  const pinnedLearners = kept.pinnedLearners.filter((id) => id !== first);
+  return { ...kept, targetVoters: isDefault ? 0 : kept.targetVoters, pinnedLearners };
 }
 
 /** Returns the first revision of the new cluster. Throws if that revision is not above the revision of `store`. */
@@ -138,45 +182,54 @@ export function startRevision(
 }
 
 /**
- * Renews the etcd leases and expires all other sessions. The necessary commands are applied directly to the store,
- * without a log. The function then raises the revision. The grace period starts before any session expires, so that no
- * lease is granted to a waiter whose session is about to expire too.
+ * Renews the etcd leases, expires all other sessions, and deletes expired keys. The necessary commands are applied
+ * directly to the store, without a log. The function then raises the revision. The grace period starts before any
+ * session expires, so that no lease is granted to a waiter whose session is about to expire too.
  */
 function resetStore(
   { store, lastIncluded }: StoreAt,
   skipGracePeriod: boolean,
   revision: number,
   timeMs: number,
-): LastIncluded {
+): Pick<NewCluster, "lastIncluded" | "keysExpired"> {
   const { term } = lastIncluded;
   let { index } = lastIncluded;
+  const apply = (command: Command): void => {
+    index = asIndex(index + 1);
+    const data = encodeProposal({ origin: { kind: "anonymous" }, command, timeMs });
+    applyEntry(store, { index, term, kind: "command", data });
+  };
   const graceMs = requiredGraceMs(store);
   beginGrace(store, graceMs);
   for (const [session, { alias }] of store.sessions.toArray()) {
-    index = asIndex(index + 1);
-    const data = encodeProposal({
-      origin: { kind: "anonymous" },
-      command:
-        alias === undefined
-          ? { kind: "expireSession", session, term }
-          : { kind: "renewSessions", sessions: [session] },
-      timeMs,
-    });
-    applyEntry(store, { index, term, kind: "command", data });
+    apply(
+      alias === undefined
+        ? { kind: "expireSession", session, term }
+        : { kind: "renewSessions", sessions: [session] },
+    );
   }
+  const keys = store.pairs.size;
+  if (store.version >= 2) {
+    do {
+      apply(outageReading(store, term, { earliestMs: timeMs, latestMs: timeMs + 1 }));
+    } while (hasTimerBacklog(store, store.revision));
+  }
+  const keysExpired = store.version >= 2 ? keys - store.pairs.size : null;
   store.etcdUrls = new Map();
   if (skipGracePeriod) beginGrace(store, 0);
   bumpRevision(store, Math.max(revision, store.revision + 1));
-  return { index: asIndex(index + 1), term };
+  return { lastIncluded: { index: asIndex(index + 1), term }, keysExpired };
 }
 
-/** Explains to the operator what happened to sessions and leases. */
+/** Explains to the operator what happened to keys, sessions and leases. */
 export function formatNewCluster({
   revision,
   sessionsEnded,
   infiniteSessionsEnded,
+  keysExpired,
+  targetVoters,
   graceMs,
-}: Pick<NewCluster, "revision" | "sessionsEnded" | "infiniteSessionsEnded" | "graceMs">): readonly string[] {
+}: NewCluster): readonly string[] {
   const infinite =
     infiniteSessionsEnded === 0
       ? []
@@ -193,6 +246,10 @@ export function formatNewCluster({
   return [
     `${sessionsEnded} sessions were ended. The revision continues at ${revision}.`,
     ...infinite,
+    keysExpired === null
+      ? "The TTLs of keys continue where they stopped, because data of cluster version 1 does not record the time."
+      : `${keysExpired} keys have expired since the data was saved.`,
+    `The target number of voters is ${targetVoters}.`,
     grants,
   ];
 }

@@ -37,6 +37,7 @@ import {
   maxMessageChars,
   maxPastGrantsPerName,
   maxRenewalsPerRequest,
+  maxReportedMembers,
   maxSnapshotPartBytes,
 } from "../limits.ts";
 import { pairField, truncatedText } from "../types.ts";
@@ -57,6 +58,8 @@ const failureField = struct({
 /** The wire form of a `QuorateError`, with a leader hint. */
 export type Failure = ValueOf<typeof failureField>;
 
+const pinnedIds = listOf(idField, maxReportedMembers, 0);
+
 const snapshotResponses = {
   snapshotTaken: {
     /** The handle for `snapshotPart` requests. Valid only on this node. */
@@ -67,6 +70,8 @@ const snapshotResponses = {
     term: nonNegative,
     revision: nonNegative,
     membership: membershipReport,
+    /** The ids of the nodes that an operator has promoted or demoted. */
+    pinned: since(2, optional(struct({ voters: pinnedIds, learners: pinnedIds }))),
   },
   /** One part of the snapshot. `bytes` is empty if all parts have already been sent. */
   snapshotPart: { bytes: byteArray(maxSnapshotPartBytes) },

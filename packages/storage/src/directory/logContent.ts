@@ -50,6 +50,8 @@ export interface DirectoryLog extends LogContent {
   readonly identity: Identity;
   readonly report: Report;
   readonly isApplication: boolean;
+  /** The number of voters at the bootstrap. Undefined if the bootstrap record is lost. */
+  readonly initialVoters: number | undefined;
   /** The last entry that the node is known to have had. It is above `lastIncluded` if entries were lost. */
   readonly knownIndex: number;
   /** A sentence for each reason why the log may be incomplete. */
@@ -105,6 +107,7 @@ async function logOf(inspection: Inspection): Promise<DirectoryLog> {
     report,
     identity,
     isApplication: found.isApplication === true,
+    initialVoters: found.initialVoters,
     knownIndex,
     doubts: doubtsOf(inspection, found),
     damage,

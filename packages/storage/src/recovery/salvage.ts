@@ -18,6 +18,8 @@ export interface Salvage extends Membership, Ownership {
   readonly batches: Ranges;
   /** Undefined if the bootstrap record is lost, and neither the snapshot nor an entry has a configuration. */
   readonly configuration: Configuration | undefined;
+  /** The number of voters at the bootstrap. Undefined if the bootstrap record is lost. */
+  readonly initialVoters: number | undefined;
   /** The last entry that the node is known to have had. */
   readonly knownIndex: number;
 }
@@ -47,8 +49,8 @@ export async function salvage(sources: Sources, stored: StoredState): Promise<Sa
     : { ...origin, chain: membership.genesis };
   const scan = await scanLog(batches, start, unbounded);
   const changed = scan.configurations.at(-1);
-  const first =
-    header?.configuration ?? (stored.bootstrap && decodeBootstrap(stored.bootstrap, membership.genesis));
+  const bootstrap = stored.bootstrap && decodeBootstrap(stored.bootstrap, membership.genesis);
+  const first = header?.configuration ?? bootstrap;
   const latest = replays.at(-1)?.record;
   return {
     ...membership,
@@ -56,6 +58,7 @@ export async function salvage(sources: Sources, stored: StoredState): Promise<Sa
     scan,
     batches,
     configuration: (changed ? configurationOf(changed) : first)?.configuration,
+    initialVoters: bootstrap?.configuration.voters.length,
     knownIndex: Math.max(latest?.last.index ?? 0, latest?.recoveryTarget?.lastIndex ?? 0),
   };
 }

@@ -57,6 +57,8 @@ export class SnapshotExports {
     const parts = piecesOf(writeBackup(viewOf(host.store)));
     const none = new Uint8Array(0);
     this.#exports.set(name, { parts, number: -1, part: none, isOver: false, cancelIdle: this.#idle(name) });
+    const { pinnedVoters: voters = [], pinnedLearners: learners = [] } =
+      status.configuration?.directives ?? {};
     return {
       kind: "snapshotTaken",
       snapshot: name,
@@ -64,6 +66,7 @@ export class SnapshotExports {
       term: status.term,
       revision: revision(host.store),
       membership: membershipReport(status),
+      pinned: { voters, learners },
     };
   }
 

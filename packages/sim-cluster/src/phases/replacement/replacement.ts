@@ -16,7 +16,7 @@ import {
   replayStore,
 } from "@quorate/node/internal";
 import { decodeBatch, peekCommandKind } from "@quorate/protocol";
-import { asIndex, type LogStore, type NodeId } from "@quorate/raft";
+import { asIndex, type LogStore, type NodeId, votersOnly } from "@quorate/raft";
 import { openLog, verifiedChunks } from "@quorate/storage/internal";
 import { traceLogger } from "../../cluster/nodeFactory.ts";
 import { SimulatedDirectory } from "../../environment/disk/directory.ts";
@@ -126,11 +126,11 @@ class ReplacementPhase {
   #save(): () => Predecessor {
     const { host, raft } = this.#random.pick(this.#hosts.flatMap(({ node }) => node ?? []));
     const chunks = Array.from(writeContent(viewOf(host.store)), (chunk) => chunk.slice());
-    const { appliedIndex: index, term, clusterId = "" } = raft.status();
+    const { appliedIndex: index, term, clusterId = "", configuration = votersOnly([]) } = raft.status();
     return () => {
       const restoration = restoreContent();
       for (const chunk of chunks) restoration.add(chunk);
-      return { store: restoration.finish(), lastIncluded: { index, term }, clusterId };
+      return { store: restoration.finish(), lastIncluded: { index, term }, clusterId, configuration };
     };
   }
 
@@ -199,7 +199,8 @@ class ReplacementPhase {
       snapshot && verifiedChunks(snapshot, (at, bytes) => log.snapshots.read(snapshot, at, bytes));
     const store = await replayStore(content, [entries]);
     const { index, term } = entries.at(-1) ?? base;
-    return { store, lastIncluded: { index, term }, clusterId: lifecycle.bootstrap.clusterId };
+    const { clusterId, configuration } = lifecycle.bootstrap;
+    return { store, lastIncluded: { index, term }, clusterId, configuration };
   }
 
   #open({ name, directory, process }: Host): Promise<LogStore> {
