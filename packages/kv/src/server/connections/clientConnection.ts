@@ -424,7 +424,11 @@ export class ClientConnection {
     });
   }
 
-  #write(pending: Pending, costOf: () => WriteCost, propose: (done: Respond) => void): void {
+  #write(
+    pending: Pending,
+    costOf: () => WriteCost,
+    propose: (done: Respond, release: () => void) => void,
+  ): void {
     const { writeWindow } = this.#ports.guard.account;
     let weight: number | undefined;
     this.#enqueue(this.#writes, pending, () => {
@@ -439,10 +443,10 @@ export class ClientConnection {
       }
       const granted = weight;
       pending.cancel = undefined;
-      propose((response) => {
-        this.#respond(pending, response);
-        writeWindow.release(granted);
-      });
+      propose(
+        (response) => this.#respond(pending, response),
+        () => writeWindow.release(granted),
+      );
       return false;
     });
   }

@@ -26,8 +26,11 @@ export interface RequestContext {
     lacks: () => string | undefined,
     done: (error?: QuorateError) => void,
   ) => void;
-  /** Calls `propose` at most once. `propose` must pass its response to `done`, even if the write fails. */
-  readonly write: (cost: () => WriteCost, propose: (done: Respond) => void) => void;
+  /**
+   * Calls `propose` at most once. Even if the write fails, `propose` must call `release` once, to free its part of the
+   * write window, and pass its response to `done`.
+   */
+  readonly write: (cost: () => WriteCost, propose: (done: Respond, release: () => void) => void) => void;
 }
 
 /** A request with a single response. Watches are streams, which the connection handles itself. */

@@ -96,7 +96,7 @@ export class WriteRequests {
         if (writes.filter(isReceive).length > maxBatchReceives) writes = writes.map(tooManyReceives);
         return totalCost(writes);
       },
-      (done) => {
+      (done, release) => {
         const outcomes = new Array<Outcome>(writes.length);
         let left = writes.length;
         writes.forEach((write, at) => {
@@ -104,7 +104,13 @@ export class WriteRequests {
             outcomes[at] = outcome;
             left -= 1;
             if (left > 0) return;
-            done(isBatch ? this.#batchResponse(outcomes) : this.#response(outcome));
+            const command = write instanceof QuorateError ? undefined : write.proposal.command;
+            const respond = (last: Outcome): void => done(this.#response(last));
+            if (isBatch) done(this.#batchResponse(outcomes));
+            else if (command?.kind !== "machineCommand") respond(outcome);
+            else this.#machines.complete(command.name, outcome, respond);
+            // The store's writes do not wait for a machine that has yet to run its command.
+            release();
           });
         });
       },
@@ -189,9 +195,7 @@ export class WriteRequests {
     this.#batcher.add(
       guard.principal === undefined ? stamped : asPrincipal(stamped, guard.principal),
       isBatchable(command) ? cost.weight : Infinity,
-      command.kind === "machineCommand"
-        ? (outcome) => this.#machines.complete(command.name, outcome, settle)
-        : settle,
+      settle,
     );
     if (command.kind === "sendMessage") this.#ports.leadership.current?.lines.proposed(command);
   }
