@@ -1,7 +1,7 @@
 import { notice, type WarningCode } from "@quorate/base";
 import type { ClusterStatus, MemberList } from "@quorate/client";
 import { expect, it } from "vitest";
-import { clusterFailure, quorumFailure } from "../../packages/cli/src/commands/health.ts";
+import { clusterFailure, nodeFailure, quorumFailure } from "../../packages/cli/src/commands/health.ts";
 
 it.each<[WarningCode[], number | undefined]>([
   [["QUOTA_LOW", "QUORUM_AT_RISK", "NODE_UNREACHABLE"], undefined],
@@ -11,6 +11,16 @@ it.each<[WarningCode[], number | undefined]>([
 ])("the warnings %j give the exit code %s", (codes, exitCode) => {
   const nodes = codes.map((code) => ({ id: "a", warnings: [notice(code, "A message.")] }));
   expect(clusterFailure({ nodes } as unknown as ClusterStatus)?.exitCode).toBe(exitCode);
+});
+
+it("a diverged machine fails the check of its own node only", () => {
+  const nodes = [[], [notice("MACHINE_DIVERGED", "A message.")]].map((warnings, at) => ({
+    endpoint: `n${at}`,
+    notReadyReason: null,
+    warnings,
+  }));
+  const status = { nodes } as unknown as ClusterStatus;
+  expect(["n0", "n1"].map((each) => nodeFailure(status, [each])?.exitCode)).toEqual([undefined, 1]);
 });
 
 /** A wiped voter is now a ready plain client. A cut one has a broken link, and a full one a low disk. */

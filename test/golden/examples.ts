@@ -294,7 +294,10 @@ const results = examples<CommandResult>({
   conflict: [{ modRevision: 4 }],
   accessChanged: [{ id: 3 }],
   denied: [{}],
-  machineResult: [{ failed: false, data: Uint8Array.of(49), reservedBytes: 300 }],
+  machineResult: [
+    { failed: false, data: Uint8Array.of(49), reservedBytes: 300 },
+    { failed: true, data: Uint8Array.of(49), reservedBytes: 300, isUndone: true },
+  ],
   sessionOpened: [{ session }],
   sessionClosed: [{ existed: true }],
   sessionEnded: [{}],

@@ -201,7 +201,7 @@ export const commandTable: readonly CommandSpec[] = [
     usage: "health",
     about: "Check that a node is ready and that the cluster accepts writes",
     exitCodes: {
-      1: "two clusters run, writes are refused, or another failure",
+      1: "two clusters run, writes are refused, a machine has diverged, or another failure",
       3: "no node is ready, or there is no quorum",
     },
     options: connection,

@@ -178,7 +178,7 @@ function dataOf(
   if (result.kind !== "machineResult") throw errorOfResult(result, earlierUnanswered);
   if (!result.failed) return result.data;
   const message = `The machine "${name}" failed: ${decoder.decode(result.data)}`;
-  throw new QuorateError("STATE_MACHINE_FAILED", message, { outcome });
+  throw new QuorateError("STATE_MACHINE_FAILED", message, { outcome: result.isUndone ? "none" : outcome });
 }
 
 async function runQuery(

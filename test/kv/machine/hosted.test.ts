@@ -152,16 +152,16 @@ describe("cluster.machine()", () => {
     expect(await client.query("at", 0)).toBeUndefined();
     await expect(client.propose("throw")).rejects.toMatchObject({
       code: "STATE_MACHINE_FAILED",
-      outcome: "unknown",
+      outcome: "none",
       message: 'The machine "list" failed: Bad item.',
     });
-    expect(await client.propose("b")).toBe(2);
+    expect(await client.propose("b")).toBe(1);
     await expect(client.query("toString" as "all")).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
     await expect(client.propose("c", { x: 1 } as never)).rejects.toThrow("Unknown option x");
     await expect(client.query("at", 0, { x: 1 } as never)).rejects.toThrow("Unknown option x");
     const newer = cluster.machine({ ...list, version: 2 });
     await expect(newer.propose("c")).rejects.toMatchObject({ code: "UPGRADE_PENDING", outcome: "none" });
-    expect(await client.query("all")).toEqual(["throw", "b"]);
+    expect(await client.query("all")).toEqual(["b"]);
   });
 
   it("logs only some of a flood of failing commands", async () => {

@@ -137,9 +137,8 @@ describe("the corruption checker", () => {
     restoration.finish();
     for (const one of [leader, follower]) applyUpTo(one, checkIntervalEntries, checkIntervalEntries);
     follower.host.machine.apply(entryOf(checkIntervalEntries + 1, leader.proposed[0] as Uint8Array));
-    expect(follower.checker.warning).toEqual(
-      differs ? expect.stringContaining('the machine "m"') : undefined,
-    );
+    const halt = { code: "MACHINE_DIVERGED", message: expect.stringContaining("that of the leader, a") };
+    expect(follower.host.runs.get("m")?.halt).toEqual(differs ? halt : undefined);
   });
 
   it("skips an index for which it has no digest", () => {

@@ -1,6 +1,6 @@
 /** Application-defined machines on nodes with different code, in virtual time. */
 import { type AnyMachineDefinition, defineMachine } from "@quorate/client";
-import { describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it, vi } from "vitest";
 import { Fleet, idleFleet } from "../../harness/simulated/fleet.ts";
 import { onStage } from "../../harness/simulated/stage.ts";
 
@@ -291,6 +291,88 @@ describe("a command that a node cannot complete", () => {
       expect(await fleet.propose(v1)).toBe(2);
     }),
   );
+});
+
+describe("a machine whose commands wait", () => {
+  const rejecting = counter(1, () => expect.unreachable());
+
+  it("does not hold up the writes of the store, and refuses further commands if it is far behind", () =>
+    deployed(Array(3).fill([rejecting]), [9], async (fleet) => {
+      await fleet.lead("n1");
+      const run = fleet.node("n1").host.runs.get("counter")!;
+      const caughtUp = vi.spyOn(run, "caughtUp").mockReturnValue(new Promise(() => {}));
+      const waiting = Promise.allSettled(
+        [..."abcdef"].map((name) =>
+          fleet.world.connect(name).machine(v1).propose(large, { timeoutMs: 3_000 }),
+        ),
+      );
+      await fleet.world.sleep(1_000);
+      const other = fleet.world.connect("other", { requestTimeoutMs: 1_000 });
+      await other.kv.put("key", 1);
+      expect(caughtUp).toHaveBeenCalledTimes(6);
+      vi.spyOn(run, "isBehind", "get").mockReturnValue(true);
+      await expect(other.machine(v1).propose("")).rejects.toMatchObject({ code: "OVERLOADED" });
+      await waiting;
+    }));
+});
+
+describe("a machine that has diverged", () => {
+  beforeEach(() => vi.spyOn(process, "emitWarning").mockImplementation(() => {}).mockRestore);
+  let draws = 0;
+  const random = counter(1, (state) => Object.assign(state, { extra: draws++ }));
+  const unavailable = { message: expect.stringContaining('halted the machine "counter"') };
+  const diverged = async (fleet: Deployment): Promise<unknown[]> =>
+    (await fleet.client.status()).nodes
+      .filter(({ warnings }) => warnings.some(({ code }) => code === "MACHINE_DIVERGED"))
+      .map(({ id }) => id);
+
+  /** Acts for the corruption check, because the simulation fails if that finds a difference. */
+  async function findDifferent(fleet: Deployment, ...names: string[]): Promise<void> {
+    await fleet.settled();
+    for (const name of names) fleet.node(name).host.runs.get("counter")?.diverged("It differs.");
+    await fleet.world.sleep(1_000);
+  }
+
+  it("answers nothing while the store and other machines continue, until its code is corrected", () => {
+    const other = { ...v1, name: "other" };
+    return deployed(Array(3).fill([random, other]), [], async (fleet) => {
+      const machine = fleet.client.machine(v1);
+      await expect(machine.propose("")).rejects.toThrow("not deterministic");
+      await fleet.stableLeader();
+      for (const consistency of ["linearizable", "local"] as const) {
+        await expect(machine.query("count", undefined, { consistency })).rejects.toMatchObject(unavailable);
+      }
+      await expect(machine.watch("count").next()).rejects.toMatchObject(unavailable);
+      await expect(machine.propose("")).rejects.toMatchObject({ ...unavailable, outcome: "none" });
+      expect(await fleet.propose(other)).toBe(1);
+      const { nodes } = await fleet.client.status();
+      expect(nodes.map(({ notReadyReason }) => notReadyReason)).toEqual([null, null, null]);
+      for (const name of fleet.world.nodes) await fleet.deploy(name, v1, other);
+      expect([await machine.propose(""), await fleet.warnings()]).toEqual([2, []]);
+    });
+  });
+
+  it("is halted on the one node that differs, until the others have gone on for an image", () =>
+    deployed([[v1], [v1], [v1]], [9], async (fleet) => {
+      await fleet.lead("n1");
+      await fleet.propose(v1);
+      await findDifferent(fleet, "n3");
+      expect(await diverged(fleet)).toEqual(["n3"]);
+      for (let count = 0; count < 6; count += 1) await fleet.propose(v1, large);
+      await fleet.settled();
+      expect(await diverged(fleet)).toEqual([]);
+    }));
+
+  it("does not replace the state of a majority with that of the leader", () =>
+    deployed([[v1], [v1], [v1]], [9], async (fleet) => {
+      await fleet.lead("n1");
+      await fleet.propose(v1);
+      await findDifferent(fleet, "n2", "n3");
+      await expect(fleet.propose(v1)).rejects.toMatchObject({ code: "UPGRADE_PENDING" });
+      await fleet.world.sleep(1_000);
+      expect(fleet.node("n2").host.store.machines.get("counter")?.logged.offset).toBeGreaterThan(0);
+      expect(await diverged(fleet)).toEqual(["n2", "n3"]);
+    }));
 });
 
 describe("a query that never returns", () => {

@@ -38,6 +38,7 @@ async function replica(definition: Code, readingMs = 0) {
     host,
     clock,
     warnings: () => code.get("m")?.warnings().map(toMessage).join(),
+    halt: () => run.halt?.code,
     query: (name: string, argument: unknown = 0) =>
       textOf(run.query(0, name, Buffer.from(JSON.stringify(argument)))),
     propose(value: unknown = 1) {
@@ -131,14 +132,14 @@ describe("a machine that is not deterministic", () => {
     ["a random result", () => Math.random()],
     ["a counter outside the state", (state) => state.push(outside++)],
     ["an exception in one call", () => JSON.parse(outside++ % 2 === 0 ? "{" : "1")],
-  ])("fails a command with %s, even after many other commands", async (_what, apply) => {
+  ])("halts at a command with %s, even after many other commands", async (_what, apply) => {
     const one = await replica({
       initial,
       apply: (state, isNew, context) => isNew && apply(state, 0, context),
     });
     for (let count = 0; count < 40; count += 1) expect(one.propose(false)).toBe("false");
-    for (const _ of [1, 2]) expect(one.propose(true)).toMatch("apply() is not deterministic");
-    expect(one.propose(false)).toBe("false");
+    expect(one.propose(true)).toMatch(/^apply\(\) is not deterministic/);
+    expect(one.propose(false)).toMatch('This node halted the machine "m"');
     expect(one.warnings()).toMatch('The machine "m" can lose writes. apply() is not deterministic');
     expect(process.emitWarning).toHaveBeenCalledExactlyOnceWith(one.warnings(), {
       code: "QUORATE_MACHINE_STATE_CHANGED",
@@ -156,8 +157,21 @@ describe("a machine that is not deterministic", () => {
       outside += 1;
       await one.clock.pass(5_000);
       expect(one.warnings()).toMatch("initial() or apply() is not deterministic.");
+      expect(one.halt()).toBe("MACHINE_DIVERGED");
+      expect(one.host.store.machines.get("m")).toMatchObject({
+        base: { offset: 0 },
+        commands: [{ index: 1 }],
+      });
     },
   );
+
+  it("is halted without any command, although a query might have changed the state", async () => {
+    const queries = { copy: (state: number[]) => structuredClone(state).length };
+    const one = await replica({ initial: () => [outside++], apply() {}, queries });
+    expect(one.query("copy")).toBe("1");
+    await one.clock.pass(5_000);
+    expect([one.halt(), one.query("copy")]).toEqual(["MACHINE_DIVERGED", undefined]);
+  });
 
   it("is reported by a replay if the node had no time to check the command", async () => {
     const one = await replica({ initial, apply: (state, isNew) => isNew && state.push(randomUUID()) }, 50);
@@ -171,13 +185,16 @@ describe("a machine that is not deterministic", () => {
 
   const shop = defineMachine({ name: "shop", initial, apply: (state) => state.push(outside++) });
 
-  it("rejects the first command on one node", async () => {
+  it("rejects the first command on one node, which is then ready but not healthy", async () => {
     await using cluster = await join({ id: "a", machines: [shop] });
     await expect(cluster.machine(shop).propose(1)).rejects.toMatchObject({
       code: "STATE_MACHINE_FAILED",
       outcome: "unknown",
       message: expect.stringContaining("new ids in the command"),
     });
+    const problems = [{ code: "MACHINE_DIVERGED", message: expect.stringContaining("Correct the code") }];
+    expect(await cluster.health()).toMatchObject({ isHealthy: false, problems });
+    expect(cluster.node.isReady).toBe(true);
   });
 
   it("is reported by each of three nodes", () =>
@@ -186,7 +203,7 @@ describe("a machine that is not deterministic", () => {
       await expect(client.machine(shop).propose(1)).rejects.toThrow("not deterministic");
       await world.sleep(500);
       const codes = (await client.status()).nodes.map(({ warnings }) => warnings.map(({ code }) => code));
-      expect(codes).toEqual(Array(3).fill(["MACHINE_STATE_CHANGED"]));
+      expect(codes).toEqual(Array(3).fill(["MACHINE_DIVERGED", "MACHINE_STATE_CHANGED"]));
     }));
 });
 

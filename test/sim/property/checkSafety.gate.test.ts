@@ -253,7 +253,7 @@ describe("a machine definition", () => {
       (state) => state.includes(shared) || state.push(shared),
       /replica equality/,
     ],
-    ["an exception", () => JSON.parse("{"), /apply\(\) of .* throws/],
+    ["an invalid result", (state) => state.push(1) && new Map(), /apply\(\) of .* throws/],
     ["an asynchronous apply", (state) => Promise.resolve(state.push(1)), /synchronous|promise/i],
     ["a reducer", (state) => [...state, 1], /Change the state in place/],
     ["a broken invariant", (state) => state.push("bad"), /machine invariant/],
@@ -263,6 +263,27 @@ describe("a machine definition", () => {
     await expect(
       checkSafety({ machine, invariant, commands: fc.nat(), maxCommands: 20, maxAttempts: 0 }),
     ).rejects.toThrow(message);
+  });
+
+  it("undoes a command that throws, and gives the invariant its message", async () => {
+    const machine = defineMachine({
+      name: "m",
+      initial: (): number[] => [],
+      apply(state, value: number) {
+        state.push(value);
+        if (value % 2 === 1) throw new Error("Odd.");
+      },
+    });
+    await checkSafety({
+      machine,
+      commands: fc.nat(9),
+      invariant(state, { command, result }) {
+        expect(result).toEqual(command % 2 === 1 ? { error: "Odd." } : undefined);
+        return state.every((value) => value % 2 === 0);
+      },
+      runs: 3,
+      maxCommands: 20,
+    });
   });
 
   const seats = defineMachine({

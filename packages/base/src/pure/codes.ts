@@ -46,6 +46,7 @@ export const warningCodes = [
   // The application's state machines
   "MACHINE_MISSING",
   "MACHINE_HALTED",
+  "MACHINE_DIVERGED",
   "MACHINE_UPGRADE_PENDING",
   "MACHINE_SAVE_FAILED",
   "MACHINE_SLOW",
@@ -64,6 +65,7 @@ export const warningCodes = [
 export const problemCodes = [
   "NO_QUORUM",
   "NODE_NOT_READY",
+  "MACHINE_DIVERGED",
   "SESSION_UNCONFIRMED",
   "WATCH_STALLED",
   "RECIPE_BLOCKED",

@@ -22,7 +22,7 @@ function safetyFailure(status: ClusterStatus): CommandFailure | undefined {
 }
 
 function failureOnWarning(
-  { nodes }: ClusterStatus,
+  { nodes }: Pick<ClusterStatus, "nodes">,
   code: WarningCode,
   exitCode: number,
 ): CommandFailure | undefined {
@@ -43,18 +43,21 @@ export async function runHealth(options: ParsedOptions): Promise<number> {
   const connection = connectionOptions(options);
   await waitUntilPassed(
     connection,
-    (status) => clusterFailure(status) ?? readinessFailure(status, connection.endpoints),
+    (status) => clusterFailure(status) ?? nodeFailure(status, connection.endpoints),
   );
   process.stdout.write(options.json ? '{"healthy":true}\n' : "healthy\n");
   return exitCodes.done;
 }
 
-function readinessFailure(
+/** Returns a failure if no node at `endpoints` is ready, or if a machine has diverged on one of them. */
+export function nodeFailure(
   { nodes }: ClusterStatus,
   endpoints: readonly string[],
 ): CommandFailure | undefined {
   const given = nodes.filter(({ endpoint }) => endpoints.includes(endpoint));
-  if (given.some(({ notReadyReason }) => notReadyReason === null)) return undefined;
+  if (given.some(({ notReadyReason }) => notReadyReason === null)) {
+    return failureOnWarning({ nodes: given }, "MACHINE_DIVERGED", exitCodes.failed);
+  }
   return unavailable(
     given.map(({ endpoint, notReadyReason }) => `${endpoint} is not ready. ${notReadyReason}`),
   );

@@ -45,7 +45,7 @@ export interface MachineDefinition<State, Command, Result, Queries = MachineQuer
   /**
    * Changes `state` in place and returns the command's result, not the next state. This function runs on every node,
    * and may run several times for one command, so it must be synchronous and deterministic and have no other effects.
-   * To reject a command, return a result that says so. If `apply` throws, its changes are not rolled back.
+   * If it throws or returns an invalid result, the command changes nothing, provided that the cluster has version 2.
    */
   apply(state: State, command: Command, context: CommandContext): Result;
   /** Queries run on one node and must not change the state. A query is called twice for one request. */
@@ -74,7 +74,7 @@ export interface ReplicatedMachine<Command, Result, Queries> {
    *
    * Rejects with `UPGRADE_PENDING` unless a majority of the voters has this `version` or its `minVersion`, with
    * `UNSUPPORTED_VERSION` if this version is outdated (see `minVersion`), and with `STATE_MACHINE_FAILED` if `apply`
-   * throws, returns an invalid result, or is found to be nondeterministic.
+   * throws, returns an invalid result, or is found to be nondeterministic. The outcome is `none` if nothing changed.
    */
   propose(command: Command, options?: FencedOptions): Promise<Result>;
   /**

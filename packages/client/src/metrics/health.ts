@@ -35,13 +35,17 @@ export function healthOf({
   const hasQuorum = outage === undefined;
   // The `peers` option may go on listing a node that autopilot has replaced.
   const nodes = status.nodes.filter(({ id }) => id !== null || ownEndpoint === undefined || !hasQuorum);
+  const own = status.nodes.filter(({ endpoint }) => endpoint === ownEndpoint);
   const problems = [
     ...(hasQuorum ? [] : [notice("NO_QUORUM", outage)]),
-    ...status.nodes
-      .filter(({ endpoint, notReadyReason }) => endpoint === ownEndpoint && notReadyReason !== null)
+    ...own
+      .filter(({ notReadyReason }) => notReadyReason !== null)
       .map(({ id, notReadyReason }) =>
         notice("NODE_NOT_READY", `The embedded node ${id} is not ready. ${notReadyReason}`),
       ),
+    ...own
+      .flatMap(({ warnings }) => warnings.filter(({ code }) => code === "MACHINE_DIVERGED"))
+      .map(({ message }) => notice("MACHINE_DIVERGED", message)),
     ...metrics.sessions.open.filter(({ remainingMs }) => remainingMs <= 0).map(sessionProblem),
     ...(watchStall === undefined ? [] : [notice("WATCH_STALLED", watchStall)]),
     ...blocked(false).map((each) => notice("RECIPE_BLOCKED", recipeProblem(each))),

@@ -25,7 +25,8 @@ export function runMachineCommand(
   const refusal = responseRefusal(context, maxResultBytes);
   if (refusal !== undefined) return refusal;
   const { session = 0, sequence = 0 } = sender ?? {};
-  const command = { version, maxResultBytes, data, index, session, sequence };
+  const isAtomic = state.version >= 2 || undefined;
+  const command = { version, maxResultBytes, data, index, session, sequence, isAtomic };
   const machine = hostedMachine(state, name);
   machine.version = Math.max(machine.version, version);
   const result = unknownResult(maxResultBytes, machineProblem(state, name, version)?.message);
@@ -57,7 +58,9 @@ export function addImagePiece(
   machine.logged = { offset, bytes };
   machine.incoming = undefined;
   if (incoming?.offset !== offset || bytesIn(incoming) !== bytes) return;
-  if (replaceBase(machine, incoming)) machine.failure = undefined;
+  // The leader may be the node that is wrong. Its state counts only if a majority has kept accepting commands with it.
+  if (offset < (machine.divergedAt ?? -Infinity) + state.thresholds.imageIntervalBytes) return;
+  if (replaceBase(machine, incoming)) Object.assign(machine, { failure: undefined, divergedAt: undefined });
 }
 
 /** Returns the named machine, and creates it if necessary. */
@@ -77,9 +80,13 @@ export function machineProblem(state: StoreState, name: string, version: number)
       `This node lacks version ${needed} of the machine ${JSON.stringify(name)}. Restart it with that version in its "machines" option.`,
     );
   }
-  if (machine?.failure === undefined) return undefined;
-  return notice(
-    "MACHINE_HALTED",
-    `This node halted the machine ${JSON.stringify(name)}. ${machine.failure} Correct the code and restart the node.`,
-  );
+  return machine && haltNotice(name, machine);
+}
+
+export function haltNotice(name: string, machine: HostedMachine): Notice | undefined {
+  if (machine.failure === undefined) return undefined;
+  const halted = `This node halted the machine ${JSON.stringify(name)}. ${machine.failure}`;
+  return machine.divergedAt === undefined
+    ? notice("MACHINE_HALTED", `${halted} Correct the code and restart the node.`)
+    : notice("MACHINE_DIVERGED", `${halted} To abandon its state instead, give the machine a new name.`);
 }

@@ -9,6 +9,8 @@ export interface LoggedCommand
   readonly session: number;
   /** The command's sequence number within its session, or 0 if the command has no session. */
   readonly sequence: number;
+  /** If the command fails, it changes nothing. A command from before cluster version 2 keeps its partial changes. */
+  readonly isAtomic?: true | undefined;
 }
 
 export interface StoredCommand extends LoggedCommand {
@@ -30,8 +32,8 @@ export interface MachineCode {
    * starts from the initial state. Throws if the saved state is unreadable.
    */
   start(saved: readonly Uint8Array[]): Steps<MachineInstance>;
-  /** Reports that a running state differed from a replay. If `wasQueried`, a query may be the cause. */
-  reportChange(wasQueried: boolean): void;
+  /** Reports that a state differed from a replay, and returns a description. If `wasQueried`, a query is the cause. */
+  reportChange(wasQueried: boolean): string;
   /** Describes the trouble that the code has caused on this node. */
   warnings(): readonly Notice[];
 }
@@ -56,7 +58,7 @@ export interface MachineInstance {
   /**
    * Applies as many commands as fit in one step, at least one, and adds their results to the empty list `results`. If a
    * command fails, its result describes the failure. Throws if a command ran out of stack, memory or time, because
-   * another node may complete that command. The instance is then unusable.
+   * another node may complete that command. The instance is then unusable. Stops after a command that sets `isChanged`.
    */
   apply(commands: readonly StoredCommand[], results: MachineResult[]): void;
   /** Never throws. If the query fails, the result describes the failure. */
@@ -67,8 +69,13 @@ export interface MachineInstance {
   digest(check: number): Steps<MachineDigest>;
   /** The number of queries that could have changed the state unnoticed. */
   readonly uncheckedQueries: number;
-  /** True if a query is known to have changed the state. The instance is then unusable. */
+  /**
+   * True if the state may have changes that must not last, of a query or of a failed command. The instance is then
+   * unusable. A new one skips that command.
+   */
   readonly isChanged: boolean;
+  /** Set, with `isChanged`, if a command was seen to have two different effects. It describes the mistake. */
+  readonly divergence: string | undefined;
   /** Why the state could not be saved when it was last examined. */
   readonly saveFailure: string | undefined;
 }
@@ -93,6 +100,8 @@ export interface HostedMachine {
   commands: StoredCommand[];
   /** Why this node halted the machine although it has the code. Not replicated. */
   failure?: string | undefined;
+  /** The offset at which this node halted the machine, if it did so because of a divergence. Not replicated. */
+  divergedAt?: number | undefined;
   /** The image whose pieces are arriving through the log. Not replicated. */
   incoming?: Image | undefined;
 }
@@ -119,9 +128,19 @@ export function storeCommand(
   command: LoggedCommand,
   result: MachineResult | undefined,
 ): void {
-  const { version, maxResultBytes, data, index, session, sequence } = command;
+  const { version, maxResultBytes, data, index, session, sequence, isAtomic } = command;
   const offset = machine.offset + weightOf(command);
-  machine.commands.push({ version, maxResultBytes, data, index, session, sequence, offset, result });
+  machine.commands.push({
+    version,
+    maxResultBytes,
+    data,
+    index,
+    session,
+    sequence,
+    isAtomic,
+    offset,
+    result,
+  });
   machine.offset = offset;
 }
 

@@ -15,7 +15,7 @@ export {
 export { type LimitUsage, storeUsage, userShare } from "./accounts.ts";
 export { type Applied, applyEach, applyEntry, applyInSteps, applyWithEffects } from "./apply.ts";
 export { beginGrace, graceWarning, requiredGraceMs } from "./grace.ts";
-export { isPendingResult, machineProblem, unknownResult } from "./hostedCommands.ts";
+export { haltNotice, isPendingResult, machineProblem, unknownResult } from "./hostedCommands.ts";
 export {
   bytesIn,
   commandsUpTo,

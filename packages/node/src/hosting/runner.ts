@@ -29,12 +29,15 @@ import {
 } from "@quorate/kv/machine";
 import { type MachineResult, maxValueBytes } from "@quorate/protocol";
 import { maxFeatures } from "@quorate/raft";
+import { withToJson } from "./earlierResults.ts";
 import { isExhaustion, isTimeout, messageOf } from "./limitedRun.ts";
 import { importDefault } from "./machineModule.ts";
-import { changeRefusal, QueryGuard } from "./queryGuard.ts";
+import { QueryGuard } from "./queryGuard.ts";
 import { isChangedCopy, ReducerError, reducerRemedy } from "./reducerCheck.ts";
 import { hashMachineState, loadState, saveState } from "./savedState.ts";
+import { changeRefusal } from "./stateView.ts";
 import { MachineSupervisor } from "./supervisor.ts";
+import { tryCommand } from "./trialRun.ts";
 
 /** A definition, or the URL of a module whose default export is a definition. */
 export type MachineSource = AnyMachineDefinition | URL | string;
@@ -49,8 +52,24 @@ export class MachineRunner {
     this.state = copyOf(this.definition.initial());
   }
 
-  apply(command: Uint8Array, context: CommandContext, maxResultBytes: number): Uint8Array {
-    return applyCommand(this, { ...context, data: command, maxResultBytes }, smallHashOf(this.state));
+  /**
+   * If the definition's `apply` throws, restores the state and returns the message as `error`. Throws if the result is
+   * invalid, or if a node would halt the machine.
+   */
+  apply(data: Uint8Array, context: CommandContext): unknown {
+    const { definition, state } = this;
+    const saved = finish(saveState(state));
+    const command = { ...context, data, maxResultBytes: definition.maxResultBytes, isAtomic: true } as const;
+    const hash = smallHashOf(state);
+    let result: unknown;
+    try {
+      result = callApply(this, command);
+    } catch (error) {
+      if (isExhaustion(error)) throw error;
+      this.state = finish(loadState(saved));
+      return { error: messageOf(error) };
+    }
+    return decodeMachineValue(checkResult(state, command, result, hash));
   }
 
   /** Saves the state and loads it again. */
@@ -65,17 +84,27 @@ function copyOf(state: unknown): unknown {
   return finish(loadState(finish(saveState(state))));
 }
 
-/** If `hash` is that of the state, throws if `apply` acts as a reducer. */
-function applyCommand(
-  { definition, state }: Loaded,
-  { data, index, version, maxResultBytes }: Pick<StoredCommand, "data" | "maxResultBytes"> & CommandContext,
-  hash?: number,
+type Command = Pick<StoredCommand, "data" | "maxResultBytes" | "isAtomic"> & CommandContext;
+
+function applyCommand(loaded: Loaded, command: Command, hash?: number): Uint8Array {
+  return checkResult(loaded.state, command, callApply(loaded, command), hash);
+}
+
+function callApply({ definition, state }: Loaded, { data, index, version }: Command): unknown {
+  return definition.apply(state, decodeMachineValue(data), { index, version });
+}
+
+/** Encodes the result. If `hash` is that of the state before the command, throws if `apply` acts as a reducer. */
+function checkResult(
+  state: unknown,
+  { data, maxResultBytes, isAtomic }: Command,
+  result: unknown,
+  hash: number | undefined,
 ): Uint8Array {
-  const result = definition.apply(state, decodeMachineValue(data), { index, version });
   const isCopy = hash !== undefined && isChangedCopy(result, state, () => decodeMachineValue(data));
   if (isCopy && smallHashOf(state) === hash) throw new ReducerError();
   try {
-    return encodeResult(result, maxResultBytes);
+    return encodeResult(isAtomic ? result : withToJson(result), maxResultBytes);
   } catch (cause) {
     // This is how a reducer fails whose state is large or is not JSON.
     if (typeof result !== "object" || result?.constructor !== (state as object).constructor) throw cause;
@@ -166,6 +195,7 @@ class GuardedMachine implements MachineInstance {
   saveFailure: string | undefined;
   uncheckedQueries = 0;
   isChanged = false;
+  divergence: string | undefined;
   readonly #loaded: Loaded;
   readonly #supervisor: MachineSupervisor;
   #results: number;
@@ -188,12 +218,22 @@ class GuardedMachine implements MachineInstance {
     const errors: { err: unknown; index: number }[] = [];
     // The step is measured on the node's clock, so that a simulation does not depend on real time.
     const stepEndMs = supervisor.clock.nowMs() + sharedLimitMs;
+    const hasNext = (): boolean => results.length < commands.length && !this.isChanged;
+    const applyNext = (): void => {
+      const command = commands[results.length] as StoredCommand;
+      const result = supervisor.skipped.get(command) ?? this.#applyOne(command, errors);
+      // The message is not part of the digest, because it may differ between JavaScript runtimes.
+      if (result.failed) this.#results = crc32("failure", this.#results);
+      else this.#results = extendChecksum(crc32("result", this.#results), result.data);
+      results.push(result);
+    };
     const applySome = (forMs: number): void => {
       const endMs = performance.now() + forMs;
-      const applyNext = () => results.push(this.#applyOne(commands[results.length] as StoredCommand, errors));
-      supervisor.runLimited("applying a command", timeoutMs + sharedLimitMs, () => {
+      // A trial run must not use up the time of the real one.
+      const limitMs = timeoutMs * (supervisor.triesCommands ? 2 : 1) + sharedLimitMs;
+      supervisor.runLimited("applying a command", limitMs, () => {
         do applyNext();
-        while (results.length < commands.length && performance.now() < endMs);
+        while (hasNext() && performance.now() < endMs);
       });
     };
     const applyTwice = (command: StoredCommand): boolean => {
@@ -211,7 +251,7 @@ class GuardedMachine implements MachineInstance {
         const command = commands[results.length] as StoredCommand;
         if (this.#isCheckDue(command)) supervisor.check(() => applyTwice(command));
         else applySome(sharedLimitMs);
-      } while (results.length < commands.length && supervisor.clock.nowMs() < stepEndMs);
+      } while (hasNext() && supervisor.clock.nowMs() < stepEndMs);
     } catch (cause) {
       const index = commands[results.length]?.index;
       supervisor.logger.error({ err: cause, machine, index }, "A machine could not complete a command.");
@@ -221,18 +261,25 @@ class GuardedMachine implements MachineInstance {
   }
 
   #applyOne(command: StoredCommand, errors: { err: unknown; index: number }[]): MachineResult {
-    const { index, maxResultBytes: reservedBytes } = command;
+    const { index, isAtomic, maxResultBytes: reservedBytes } = command;
+    const { definition, state } = this.#loaded;
+    const supervisor = this.#supervisor;
     this.#hash = undefined;
+    const apply = (state: unknown): Uint8Array => applyCommand({ definition, state }, command);
+    const undo = isAtomic && supervisor.triesCommands ? tryCommand(state, apply) : undefined;
     try {
-      const data = applyCommand(this.#loaded, command);
-      this.#results = extendChecksum(crc32("result", this.#results), data);
-      return { kind: "machineResult", failed: false, data, reservedBytes };
+      return { kind: "machineResult", failed: false, data: apply(state), reservedBytes };
     } catch (err) {
       if (isExhaustion(err)) throw err;
-      // The message is not part of the digest, because it may differ between JavaScript runtimes.
-      this.#results = crc32("failure", this.#results);
       errors.push({ err, index });
-      return failure(err, reservedBytes);
+      if (!isAtomic) return failure(err, reservedBytes);
+      const result = { ...failure(err, reservedBytes), isUndone: true } as const;
+      if (undo?.(err)) return result;
+      this.isChanged = true;
+      supervisor.triesCommands = true;
+      // If a query may have changed the state, the rebuild runs the command again, because it may succeed there.
+      if (this.uncheckedQueries === 0) supervisor.skipped.set(command, result);
+      return result;
     }
   }
 
@@ -260,8 +307,10 @@ class GuardedMachine implements MachineInstance {
       if (error instanceof ReducerError) return error;
       if (isTimeout(error) || isExhaustion(error)) return undefined;
     }
-    if (isSameResult && smallHashOf(before.state) === hash) return undefined;
-    return new TypeError(this.#supervisor.reportRandomCommand(command.index));
+    if (isSameResult && (first.isUndone || smallHashOf(before.state) === hash)) return undefined;
+    this.isChanged = true;
+    this.divergence = this.#supervisor.reportRandomCommand(command.index);
+    return new TypeError(this.divergence);
   }
 
   #smallHash(): number | undefined {

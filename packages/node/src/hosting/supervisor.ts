@@ -2,9 +2,10 @@
 
 import { type Clock, type Logger, limitLogger, type Notice, notices, type Steps } from "@quorate/base";
 import type { ResolvedMachine } from "@quorate/client/internal";
-import type { QueryRefusal } from "@quorate/kv/machine";
+import type { QueryRefusal, StoredCommand } from "@quorate/kv/machine";
+import type { MachineResult } from "@quorate/protocol";
 import { isTimeout, messageOf, runWithin } from "./limitedRun.ts";
-import { changeRefusal } from "./queryGuard.ts";
+import { changeRefusal } from "./stateView.ts";
 import { withStrayErrors } from "./strayErrors.ts";
 
 /** The time limit for queries after one has run out of time. Fast queries keep working under this limit. */
@@ -27,6 +28,10 @@ export class MachineSupervisor {
   /** For failures that a client can repeat with each command. */
   readonly #commandLogger: Logger;
   readonly clock: Pick<Clock, "nowMs">;
+  /** The failed commands whose changes only a rebuild could undo. Later replays skip them. */
+  readonly skipped: WeakMap<StoredCommand, MachineResult> = new WeakMap();
+  /** True after the first rebuild for a failed command. A machine that never throws does not pay for trial runs. */
+  triesCommands = false;
   /** The query that last used up the full time limit, and the time until which the reduced limit applies. */
   #reduced: { readonly query: string; readonly untilMs: number } | undefined;
   /** By query name. */
@@ -40,7 +45,6 @@ export class MachineSupervisor {
   /** The queries that were seen to change the state. */
   readonly #changingQueries = new Set<string>();
   #changeWarning: string | undefined;
-  #hasRandomCommand = false;
   #strayErrors = 0;
   #strayWarning: string | undefined;
 
@@ -129,12 +133,10 @@ export class MachineSupervisor {
     this.#checkedUntilMs = Math.max(startMs, this.#checkedUntilMs) + costMs;
   }
 
-  /** Reports a command that had two different effects on the same state. Returns the message for its caller. */
+  /** Reports a command that had two different effects on the same state. */
   reportRandomCommand(index: number): string {
-    const message = `apply() is not deterministic: two calls for entry ${index} gave different results or states. ${determinismRemedy}`;
-    if (!this.#hasRandomCommand) this.#report(message, { index });
-    this.#hasRandomCommand = true;
-    return message;
+    const problem = `apply() is not deterministic: two calls for entry ${index} gave different results or states.`;
+    return this.#report(`${problem} ${determinismRemedy}`, { index });
   }
 
   reportChangingQuery(query: string): void {
@@ -145,25 +147,25 @@ export class MachineSupervisor {
   }
 
   /** Reports that a replay gave other results or another state. */
-  reportChange(wasQueried: boolean): void {
-    const queries = wasQueried
-      ? `, or a query (${[...this.#uncheckedQueries].join(", ")}) changed the state`
-      : "";
-    const cause = `initial() or apply() is not deterministic${queries}`;
-    this.#report(
-      `A replay of its commands gave other results or another state, so ${cause}. ${determinismRemedy}`,
-    );
+  reportChange(wasQueried: boolean): string {
+    const cause = wasQueried
+      ? `a query (${[...this.#uncheckedQueries].join(", ")}) changed the state. ${changeRefusal}`
+      : `initial() or apply() is not deterministic. ${determinismRemedy}`;
+    return this.#report(`A replay of its commands gave other results or another state, so ${cause}`);
   }
 
-  #report(problem: string, fields: object = {}): void {
+  /** Returns the problem and its remedy. */
+  #report(problem: string, fields: object = {}): string {
     const machine = this.definition.name;
-    const message = `The machine "${machine}" can lose writes. ${problem} Correct the code and restart the node.`;
+    const description = `${problem} Correct the code and restart the node.`;
+    const message = `The machine "${machine}" can lose writes. ${description}`;
     this.logger.error({ machine, ...fields }, message);
     // The default logger is silent.
     if (this.#changeWarning === undefined) {
       process.emitWarning(message, { code: "QUORATE_MACHINE_STATE_CHANGED" });
     }
     this.#changeWarning ??= message;
+    return description;
   }
 
   /** Runs a query, unless queries that ran out of time have had their share of the node's time. */

@@ -5,6 +5,7 @@ import {
   byteArray,
   byteString,
   convert,
+  flag,
   integer,
   listOf,
   nonNegative,
@@ -13,6 +14,7 @@ import {
   orUndefined,
   positive,
   signedInteger,
+  since,
   struct,
   tree,
   tuple,
@@ -146,6 +148,8 @@ export const resultVariants = {
       data: byteArray(maxValueBytes),
       /** The size that counts towards the session's limit on stored responses. `data` never exceeds this size. */
       reservedBytes: integer(0, maxValueBytes),
+      /** The command failed, and the state is as it was before. */
+      isUndone: since(2, flag),
     }),
     ({ data, reservedBytes }) => (data.length > reservedBytes ? "data exceeds reservedBytes" : undefined),
   ),

@@ -16,7 +16,7 @@ const expectedCodes: readonly WarningCode[] = [
 const expectedForMs = 30_000;
 /** A logged warning ends only after this gap, so that a value near its threshold does not flood the log. */
 const endAfterMs = 10_000;
-const errorCodes: readonly WarningCode[] = ["OTHER_CLUSTER", "STATE_DIVERGED"];
+const errorCodes: readonly WarningCode[] = ["OTHER_CLUSTER", "STATE_DIVERGED", "MACHINE_DIVERGED"];
 
 /** The time for which the list has contained a code. */
 interface Period {

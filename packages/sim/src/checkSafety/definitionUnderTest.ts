@@ -1,7 +1,7 @@
 /** Tests a `MachineDefinition` with the runner that real nodes use. */
 import { errorText, invalidArgument, QuorateError } from "@quorate/base";
 import { callback, parseValue } from "@quorate/base/options";
-import { decodeMachineValue, encodeMachineValue } from "@quorate/client/internal";
+import { encodeMachineValue } from "@quorate/client/internal";
 import { MachineRunner } from "@quorate/node/internal";
 import type { Entry } from "@quorate/raft";
 import {
@@ -53,9 +53,8 @@ class DefinedMachine {
   }
 
   apply({ data, index }: Entry): unknown {
-    const { definition } = this.runner;
-    const result = this.runner.apply(data, { index, version: definition.version }, definition.maxResultBytes);
+    const result = this.runner.apply(data, { index, version: this.runner.definition.version });
     if (this.#reloads) this.runner.reload();
-    return decodeMachineValue(result);
+    return result;
   }
 }

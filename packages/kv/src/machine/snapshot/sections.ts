@@ -296,7 +296,9 @@ function* storedResponses({ sessions }: StoreState) {
  * results for the machine's commands, and another release may word a reason differently.
  */
 export function comparableResult(result: CommandResult): CommandResult {
-  if (result.kind === "machineResult") return { ...result, failed: false, data: new Uint8Array(0) };
+  if (result.kind === "machineResult") {
+    return { ...result, failed: false, data: new Uint8Array(0), isUndone: undefined };
+  }
   const isWorded = result.kind === "malformed" || result.kind === "refused" || result.kind === "tooLarge";
   return isWorded ? { ...result, reason: "" } : result;
 }
@@ -606,7 +608,7 @@ const hashed = (): [] => [];
 const machineData = byteArray(maxValueBytes);
 const pieceBytes = 65_536;
 
-type MachineParts = "base" | "commands" | "failure" | "incoming";
+type MachineParts = "base" | "commands" | "failure" | "divergedAt" | "incoming";
 
 /** `offset` is that of the machine's image. Restoring the later commands advances it. */
 const machines = section({
@@ -647,6 +649,7 @@ const machineCommands = section({
       session: nonNegative,
       sequence: nonNegative,
       data: machineData,
+      isAtomic: since(2, flag),
     }),
   }),
   *list(view) {

@@ -61,7 +61,10 @@ export class MachineGate {
       // An image also restarts the machine on the voters that have halted it.
       images.check(name, ofQuorum < inUse ? "now" : need);
     }
-    const refusal = this.#codeRefusal(status, command, ofQuorum) ?? imageRefusal(host, command, images);
+    const refusal =
+      this.#codeRefusal(status, command, ofQuorum) ??
+      imageRefusal(host, command, images) ??
+      this.#backlogRefusal(name);
     if (refusal !== undefined) return status.role === "leader" ? refusal : notLeader();
     const wanted = host.store.machineCode.get(name)?.minVersion;
     if (wanted === undefined && claimed === undefined) return bytes;
@@ -88,6 +91,12 @@ export class MachineGate {
       const message = "This node installed a snapshot before it had run the command.";
       settle(new QuorateError("UNAVAILABLE", message, { retryable: true, outcome: "unknown" }));
     });
+  }
+
+  #backlogRefusal(name: string): QuorateError | undefined {
+    if (!this.#ports.host.runs.get(name)?.isBehind) return undefined;
+    const message = `Too many commands are waiting for the machine "${name}".`;
+    return new QuorateError("OVERLOADED", message, { retryable: true });
   }
 
   #versionOn({ member, peers }: NodeStatus, id: MemberId, name: string): number {
@@ -176,7 +185,7 @@ export function queryMachine(
   offset: number,
   failed: (error: QuorateError) => ResponseBody,
 ): ResponseBody {
-  const problem = machineProblem(store, name, version)?.message;
+  const problem = (machineProblem(store, name, version) ?? runs.get(name)?.halt)?.message;
   const result = problem === undefined ? runs.get(name)?.query(offset, query, data) : undefined;
   // `OVERLOADED` keeps the client on this node, so that its query does not block the other nodes too.
   if (result?.kind === "refused") {
@@ -189,9 +198,10 @@ export function queryMachine(
 }
 
 export function machineWarnings({ store, runs }: MachineHost, status: NodeStatus): readonly Notice[] {
-  const problems = [...store.machines.keys()].flatMap(
-    (name) => machineProblem(store, name, 1) ?? notices("MACHINE_SAVE_FAILED", runs.get(name)?.saveFailure),
-  );
+  const problems = [...new Set([...store.machines.keys(), ...store.machineCode.keys()])].flatMap((name) => {
+    const run = runs.get(name);
+    return machineProblem(store, name, 1) ?? run?.halt ?? notices("MACHINE_SAVE_FAILED", run?.saveFailure);
+  });
   const ofCode = [...store.machineCode].flatMap(([name, code]) => {
     const needed = code.minVersion ?? code.version;
     const isNew = needed > (store.machines.get(name)?.version ?? 0);

@@ -4,14 +4,18 @@
  * Applying an entry only stores its command. The machine runs the stored commands in order, and stands still while its
  * state is loaded, saved or hashed. Each image and digest is therefore of exactly one offset, and only the machine's
  * own requests wait for it.
+ *
+ * A state with changes that must not last is rebuilt from the image and the commands. A machine that has diverged is
+ * halted, because a rebuild would not make it equal to that of the other nodes.
  */
-import { type Cancel, errorText, type Steps } from "@quorate/base";
+import { type Cancel, errorText, type Notice, type Steps } from "@quorate/base";
 import type { MachineResult } from "@quorate/protocol";
 import {
   bytesIn,
   commandsUpTo,
   emptyMachine,
   type HostedMachine,
+  haltNotice,
   type Image,
   type MachineCode,
   type MachineDigest,
@@ -40,6 +44,9 @@ export const maxOverdueBytes: number = 32 * 1024 * 1024;
  */
 const firstImageBytes = 4_096;
 const fastGrowth = 1.5;
+/** The weight of the commands that may wait for the machine. During a rebuild, each of them may need another one. */
+const maxWaitingBytes = 4 * 1024 * 1024;
+const maxWaitingInRebuildBytes = 65_536;
 const maxCommandsPerStep = 256;
 /** The steps that `takeImage` runs at once. They complete the image of a small state. */
 const immediateSteps = 4;
@@ -54,9 +61,12 @@ interface Waiter<Value = void> {
   readonly done: (value: Value) => void;
 }
 
-interface Running {
+interface Position {
   readonly instance: MachineInstance;
   offset: number;
+}
+
+interface Running extends Position {
   /** How many of the instance's unchecked queries are known to have changed nothing. */
   harmlessQueries: number;
   /** The offset of the last attempt to take an image. */
@@ -84,6 +94,8 @@ export class MachineRun {
   readonly #digests: (Waiter<MachineDigest | undefined> & { readonly check: number })[] = [];
   /** The offset after which a command was last interrupted. */
   #interruptedAt = -1;
+  /** The offset after the last failed command that made a rebuild necessary. */
+  #rebuiltAt = 0;
   readonly #checkedNames = new Set<string>();
   #cancelCheck: Cancel | undefined;
   #isGrowing = true;
@@ -108,8 +120,21 @@ export class MachineRun {
     return this.#running?.instance.saveFailure;
   }
 
+  /** Unlike `machineProblem`, this also covers a machine that has no command yet. */
+  get halt(): Notice | undefined {
+    return haltNotice(this.#name, this.#machine);
+  }
+
   get isTakingImage(): boolean {
     return this.#images.length > 0;
+  }
+
+  /** The leader then refuses commands, so that the log does not have to wait for the machine. */
+  get isBehind(): boolean {
+    const { offset, base } = this.#machine;
+    const reached = Math.max(this.offset, base.offset);
+    if (reached < this.#rebuiltAt) return offset - this.#rebuiltAt >= maxWaitingInRebuildBytes;
+    return offset - reached >= maxWaitingBytes;
   }
 
   /** The weight of commands between two images. */
@@ -128,6 +153,14 @@ export class MachineRun {
   restored(): void {
     this.#discard();
     this.#interruptedAt = -1;
+    this.#rebuiltAt = 0;
+    this.wake();
+  }
+
+  /** Halts the machine, because its state differs from that of another node or of a replay. */
+  diverged(reason: string): void {
+    this.#machine.divergedAt = this.#machine.offset;
+    this.#halt(reason);
     this.wake();
   }
 
@@ -224,17 +257,31 @@ export class MachineRun {
     if (digest?.offset === running.offset) return this.#hash(running, digest.check);
     if (this.#copying === undefined && this.#isImageDue(running)) return this.#save(running);
     if (next === undefined) return undefined;
-    const to = commandsUpTo(machine, digest?.offset ?? machine.offset);
+    // A rebuild pauses at its end, because the next command may cause another one before a due image is taken.
+    const pauseAt = running.offset < this.#rebuiltAt ? this.#rebuiltAt : machine.offset;
+    const to = commandsUpTo(machine, Math.min(pauseAt, digest?.offset ?? Infinity));
     const commands = machine.commands.slice(from, Math.min(to, from + maxCommandsPerStep));
     const end = commands.findIndex(isTooNew);
     if (bytesIn(machine.base) <= smallImageBytes) this.#scheduleCheck(applyName);
-    return runCommands(running, end < 0 ? commands : commands.slice(0, end));
+    return this.#run(running, end < 0 ? commands : commands.slice(0, end));
+  }
+
+  *#run(running: Running, commands: readonly StoredCommand[]): Steps {
+    yield* runCommands(running, commands);
+    const { isChanged, divergence } = running.instance;
+    if (divergence !== undefined) this.diverged(divergence);
+    else if (isChanged) {
+      this.#rebuiltAt = running.offset;
+      this.#discard();
+    }
   }
 
   #isImageDue({ offset, triedOffset }: Running): boolean {
     if (offset >= (this.#images[0]?.offset ?? Infinity)) return true;
     const last = Math.max(triedOffset, this.#machine.base.offset);
     if (this.#isGrowing && offset >= Math.max(firstImageBytes, 2 * last)) return true;
+    // Otherwise each failed command of a series would replay all commands before it.
+    if (offset === this.#rebuiltAt && offset - last > bytesIn(this.#machine.base)) return true;
     return offset - last >= this.intervalBytes;
   }
 
@@ -271,16 +318,39 @@ export class MachineRun {
    * another node.
    */
   *#replay(running: Running, base: Image, commands: readonly StoredCommand[], found: Found): Steps {
-    const copy = { instance: yield* this.#code.start(base.pieces), offset: base.offset };
-    yield* runCommands(copy, commands);
-    const { results, state } = yield* copy.instance.digest(0);
+    const copy = yield* this.#build(base, commands);
+    const digest = yield* copy.instance.digest(0);
     if (found.wasQueried) {
       this.#saved(running, copy.offset, commands.length > 0 ? yield* copy.instance.save() : undefined);
     }
-    if (results !== found.results || state !== found.state) {
-      this.#code.reportChange(running.instance.uncheckedQueries > running.harmlessQueries);
-      if (found.wasQueried) this.#discard();
-    } else if (state !== 0) running.harmlessQueries = found.uncheckedQueries;
+    if (!isSame(digest, found)) {
+      const mayBeQuery = running.instance.uncheckedQueries > running.harmlessQueries;
+      this.#discard();
+      this.#task = this.#explain(base, commands, mayBeQuery ? digest : undefined);
+    } else if (digest.state !== 0) running.harmlessQueries = found.uncheckedQueries;
+  }
+
+  /** A state has differed from a replay. A query is the cause only if a second replay has the `expected` digest. */
+  *#explain(base: Image, commands: readonly StoredCommand[], expected: MachineDigest | undefined): Steps {
+    const copy = expected && (yield* this.#build(base, commands));
+    if (copy && isSame(yield* copy.instance.digest(0), expected)) {
+      this.#code.reportChange(true);
+      return;
+    }
+    const machine = this.#machine;
+    // Drop the new image, so that all nodes build the same state from the commands once the code is corrected.
+    if (machine.base.offset === commands.at(-1)?.offset) {
+      Object.assign(machine, { base, commands: [...commands, ...machine.commands] });
+    }
+    this.diverged(this.#code.reportChange(false));
+  }
+
+  *#build(base: Image, commands: readonly StoredCommand[]): Steps<Position> {
+    for (;;) {
+      const copy = { instance: yield* this.#code.start(base.pieces), offset: base.offset };
+      yield* runCommands(copy, commands);
+      if (!copy.instance.isChanged) return copy;
+    }
   }
 
   /** If the state could not be saved, the commands stay, and reproduce the state exactly. */
@@ -309,11 +379,13 @@ export class MachineRun {
   }
 }
 
-function* runCommands(
-  state: Pick<Running, "instance" | "offset">,
-  commands: readonly StoredCommand[],
-): Steps {
-  for (let at = 0; at < commands.length; ) {
+function isSame(one: MachineDigest, other: MachineDigest): boolean {
+  return one.results === other.results && one.state === other.state;
+}
+
+/** Ends early if the instance becomes unusable. */
+function* runCommands(state: Position, commands: readonly StoredCommand[]): Steps {
+  for (let at = 0; at < commands.length && !state.instance.isChanged; ) {
     if (at > 0) yield;
     const results: MachineResult[] = [];
     try {

@@ -5,8 +5,8 @@
  *
  * The digest covers all keys and messages. For sessions and leases, it covers only their number and size. Each
  * application-defined machine has a digest of its results and one of its state, which are compared if both nodes run
- * the machine. A mismatch does not show which of the two nodes is wrong, so the checker raises a warning and stops
- * neither node.
+ * the machine. A mismatch does not show which of the two nodes is wrong, so the checker stops neither node. It warns
+ * if the stores differ, and halts a machine that differs on the node that has noticed it.
  */
 
 import { type Logger, QuorateError } from "@quorate/base";
@@ -43,50 +43,44 @@ interface Check extends Digests {
   theirs?: CommandOf<"checkHash">;
 }
 
-/** Returns the name of a machine that differs. */
-function differingMachine(own: Digests, theirs: Digests): string | undefined {
-  return own.machines.find(({ name, results, state }) => {
+function differingMachines(own: Digests, theirs: Digests): Digests["machines"] {
+  return own.machines.filter(({ name, results, state }) => {
     const other = theirs.machines.find((machine) => machine.name === name);
     if (other === undefined) return false;
     return results !== other.results || (state !== 0 && other.state !== 0 && state !== other.state);
-  })?.name;
-}
-
-/** Every check covers the store, but only some cover the state of a machine. */
-function covers({ machines }: Digests, machine: string | undefined): boolean {
-  return machine === undefined || machines.some(({ name, state }) => name === machine && state !== 0);
+  });
 }
 
 export class CorruptionChecker {
   readonly #ports: CorruptionCheckerPorts;
   /** This node's digests by log index. */
   readonly #digests: Map<number, Check> = new Map();
-  /** `machine` is undefined if the stores differed. */
-  #difference: { readonly message: string; readonly machine: string | undefined } | undefined;
+  #warning: string | undefined;
 
   constructor(ports: CorruptionCheckerPorts) {
     this.#ports = ports;
   }
 
-  /** The warning about a mismatch. It lasts until the part that differed is found equal to that of another node. */
+  /** The warning about a mismatch of the stores. It lasts until the store is found equal to that of another node. */
   get warning(): string | undefined {
-    return this.#difference?.message;
+    return this.#warning;
   }
 
   /** Must be called after each applied entry. */
   applied({ index, kind, data }: Entry, host: MachineHost): void {
     if (index % host.store.thresholds.checkIntervalEntries === 0) this.#begin(index, host);
-    if (kind === "command" && peekCommandKind(data) === "checkHash") this.#received(data);
+    if (kind === "command" && peekCommandKind(data) === "checkHash") this.#received(data, host);
   }
 
-  #begin(index: number, { store, runs }: MachineHost): void {
+  #begin(index: number, host: MachineHost): void {
+    const { store, runs } = host;
     const names = [...store.machines.keys()].filter((name) => runs.get(name) !== undefined);
     const own: Check = { digest: comparableDigest(store), machines: [], missing: names.length };
     this.#digests.set(index, own);
     const [oldest] = this.#digests.keys();
     if (this.#digests.size > maxKept && oldest !== undefined) this.#digests.delete(oldest);
     const complete = (): void => {
-      this.#compare(own);
+      this.#compare(own, host);
       this.#ports.defer(() => this.#propose(index, own));
     };
     if (names.length === 0) complete();
@@ -113,35 +107,35 @@ export class CorruptionChecker {
     });
   }
 
-  #received(data: Uint8Array): void {
+  #received(data: Uint8Array, host: MachineHost): void {
     const decoded = decodeProposal(data);
     if (decoded.kind !== "proposal" || decoded.proposal.command.kind !== "checkHash") return;
     const own = this.#digests.get(decoded.proposal.command.index);
     if (own === undefined) return;
     own.theirs = decoded.proposal.command;
-    this.#compare(own);
+    this.#compare(own, host);
   }
 
-  #compare({ theirs, missing, ...own }: Check): void {
+  #compare({ theirs, missing, ...own }: Check, { runs }: MachineHost): void {
     if (theirs === undefined || missing > 0) return;
     const { index, digest, machines, node } = theirs;
     const isStoreEqual = own.digest[0] === digest[0] && own.digest[1] === digest[1];
-    const machine = differingMachine(own, { digest, machines });
-    if (isStoreEqual && machine === undefined) {
-      const isOwn = node === nodeIdOf(this.#ports.node.member);
-      if (!isOwn && [own, theirs].every((each) => covers(each, this.#difference?.machine))) {
-        this.#difference = undefined;
-      }
-      return;
-    }
-    const finding = isStoreEqual
-      ? `the machine "${machine}" on this node differed from that of the leader, ${node}. Make its apply() deterministic, and raise its version whenever apply() changes.`
-      : `the store of this node differed from that of the leader, ${node}. One of the two stores is corrupt.`;
-    const message =
-      `At entry ${index} ${finding} ` +
+    const differing = differingMachines(own, theirs);
+    const remedy =
       "If no other node reports this, remove this node and add it again with an empty data directory. " +
-      `If the other nodes report it too, replace ${node}.`;
-    this.#difference = { message, machine: isStoreEqual ? machine : undefined };
+      `If the other nodes report it too, replace ${node}`;
+    if (!isStoreEqual) {
+      this.#warning =
+        `At entry ${index} the store of this node differed from that of the leader, ${node}. ` +
+        `One of the two stores is corrupt. ${remedy}.`;
+    } else if (node !== nodeIdOf(this.#ports.node.member)) this.#warning = undefined;
+    for (const { name } of differing) {
+      const reason =
+        `At entry ${index} it differed from that of the leader, ${node}. Make its apply() deterministic, and raise ` +
+        `its version whenever apply() changes. ${remedy}, and restart the others.`;
+      runs.get(name)?.diverged(reason);
+    }
+    if (isStoreEqual && differing.length === 0) return;
     this.#ports.logger.error(
       { index, leader: node, own, digest, machines },
       "The digests of two nodes differ.",

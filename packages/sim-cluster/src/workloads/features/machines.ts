@@ -1,6 +1,6 @@
 /** Runs an application-defined machine. Some nodes lack its code, as during a deploy, and depend on its images. */
 
-import { silentLogger } from "@quorate/base";
+import { errorText, silentLogger } from "@quorate/base";
 import type { MachineDefinition } from "@quorate/client";
 import { createMachineHost } from "@quorate/kv";
 import { viewOf, writeContent } from "@quorate/kv/machine";
@@ -12,6 +12,9 @@ import type { DeterministicRandom } from "../../environment/random.ts";
 import type { LoggedCommand } from "../referenceStore.ts";
 import type { Feature, FeatureContext } from "./feature.ts";
 
+const rejection = "The command is rejected.";
+const isRejected = (command: number): boolean => command % 5 === 0;
+
 /** The state is a hash of all commands, so it shows any command that is lost, repeated or out of order. */
 const chain: MachineDefinition<{ hash: number }, number, number, { hash(state: { hash: number }): number }> =
   {
@@ -19,7 +22,13 @@ const chain: MachineDefinition<{ hash: number }, number, number, { hash(state: {
     // The limit is in real time, and must not make a run depend on the load of the computer.
     timeoutMs: 60_000,
     initial: () => ({ hash: 0 }),
-    apply: (state, command) => (state.hash = hashNumber(state.hash, command)),
+    apply(state, command) {
+      state.hash = hashNumber(state.hash, command);
+      // A node can undo this deletion only by rebuilding the state.
+      if (command % 10 === 0) Reflect.deleteProperty(state, "hash");
+      if (isRejected(command)) throw new Error(rejection);
+      return state.hash;
+    },
     queries: { hash: ({ hash }) => hash },
   };
 
@@ -37,8 +46,17 @@ export class Machines implements Feature<"machines"> {
   }
 
   async propose(client: SimulatedClient): Promise<void> {
-    const command = ++this.#lastCommand;
-    const result = await client.machine(chain).propose(command);
+    const { store } = this.#context;
+    // Before version 2, a rejected command would leave its changes.
+    do this.#lastCommand += 1;
+    while (store.version < 2 && isRejected(this.#lastCommand));
+    const command = this.#lastCommand;
+    const result = await client
+      .machine(chain)
+      .propose(command)
+      .catch((error: unknown) => {
+        if (!errorText(error).includes(rejection)) throw error;
+      });
     const expected = this.#results.get(command);
     this.#context.assert(result === expected, `command ${command} returns ${result} instead of ${expected}`);
   }
@@ -63,6 +81,7 @@ export class Machines implements Feature<"machines"> {
     if (command.kind !== "machineCommand" || result.kind !== "machineResult") return;
     const number = Number(decodeUtf8(command.data));
     this.#context.assert(!this.#results.has(number), `command ${number} is applied twice`);
+    if (isRejected(number)) return;
     const hash = hashNumber(this.#hashes.at(-1) as number, number);
     this.#hashes.push(hash);
     this.#results.set(number, hash);
