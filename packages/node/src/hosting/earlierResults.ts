@@ -4,8 +4,7 @@
  */
 import { types } from "node:util";
 import { isPlainObject } from "@quorate/base";
-
-const maxDepth = 1_000;
+import { maxJsonDepth } from "@quorate/protocol";
 
 /** Returns a copy in which each `toJSON()` has been called. Leaves what is invalid for the encoder to refuse. */
 export function withToJson(given: unknown, key = "", ancestors: Set<object> = new Set()): unknown {
@@ -13,7 +12,7 @@ export function withToJson(given: unknown, key = "", ancestors: Set<object> = ne
   const isInvalid = ArrayBuffer.isView(given) || (types.isDate(given) && Number.isNaN(given.getTime()));
   const value: unknown = typeof toJson === "function" && !isInvalid ? toJson.call(given, key) : given;
   if (!Array.isArray(value) && !isPlainObject(value)) return value;
-  if (ancestors.has(value) || ancestors.size >= maxDepth) return value;
+  if (ancestors.has(value) || ancestors.size >= maxJsonDepth) return value;
   ancestors.add(value);
   const copy = Object.assign(Array.isArray(value) ? Array(value.length) : Object.create(null), value);
   for (const name of Object.keys(copy)) copy[name] = withToJson(copy[name], name, ancestors);
