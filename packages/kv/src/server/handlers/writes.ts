@@ -233,36 +233,47 @@ export class WriteRequests {
   /** Proposes a command, after any preparation and after the commands that wait for it. */
   #propose(proposal: Uint8Array): Promise<{ readonly result: CommandResult }> {
     const { node } = this.#ports;
-    this.#preparing ??= (this.#awaitOutageEnd()?.then(() => this.#bump()) ?? this.#bump())?.finally(() => {
+    if (this.#preparing === undefined && !this.#followsOutage && !this.#lacksRevision)
+      return node.propose(proposal);
+    this.#preparing ??= this.#prepare().finally(() => {
       this.#preparing = undefined;
     });
-    return this.#preparing?.then(() => node.propose(proposal)) ?? node.propose(proposal);
+    return this.#preparing.then(() => node.propose(proposal));
   }
 
-  /** After an outage, a command must not see the keys that expired in it. A read ends only once they are deleted. */
-  #awaitOutageEnd(): Promise<unknown> | undefined {
+  get #followsOutage(): boolean {
     const { leadership, node } = this.#ports;
-    return leadership.current?.ready !== undefined || node.hasRecentRead ? undefined : node.readIndex();
+    return leadership.current?.ready === undefined && !node.hasRecentRead;
+  }
+
+  /** A store that lacks entries also looks new. `startRevision` then has no effect. */
+  get #isNew(): boolean {
+    return this.#options.revisionFromClock === true && this.#ports.host.store.revision === 0;
+  }
+
+  get #lacksRevision(): boolean {
+    return this.#isNew || this.#ports.host.store.revision < (this.#options.minRevision ?? 0);
   }
 
   /**
+   * After an outage, a command must not see the keys that expired in it. A read ends only once they are deleted.
+   *
    * If the store is new, or if its revision is below `minRevision`, commits a higher revision. Every leader does this,
-   * so no command gets a lower revision or fencing token, even after a leader change. A store that lacks entries also
-   * looks new. `startRevision` then has no effect.
+   * so no command gets a lower revision or fencing token, even after a leader change.
    */
-  #bump(): Promise<unknown> | undefined {
-    const { clock, host, node } = this.#ports;
-    const { minRevision = 0, revisionFromClock = false } = this.#options;
-    const isNew = revisionFromClock && host.store.revision === 0;
-    if (!isNew && host.store.revision >= minRevision) return undefined;
-    const command = isNew
+  async #prepare(): Promise<void> {
+    const { clock, node } = this.#ports;
+    const { minRevision = 0 } = this.#options;
+    if (this.#followsOutage) await node.readIndex();
+    if (!this.#lacksRevision) return;
+    const command = this.#isNew
       ? ({
           kind: "startRevision",
           revision: firstRevision(clock.wallMs(), minRevision),
           minRevision,
         } as const)
       : ({ kind: "bumpRevision", revision: minRevision } as const);
-    return node.propose(encodeProposal({ origin: { kind: "anonymous" }, command }));
+    await node.propose(encodeProposal({ origin: { kind: "anonymous" }, command }));
   }
 }
 
