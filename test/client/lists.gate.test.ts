@@ -63,6 +63,18 @@ describe("on a node", () => {
     expect(await kv.count({ prefix: "" })).toBe(800);
   });
 
+  it("sorts numbers by size, and refuses to continue a sorted list", async () => {
+    const { kv } = cluster;
+    for (const [at, value] of [9, 100, -5, 2.5, 10].entries()) await kv.put(keyOf(at), value);
+    const top = { sortBy: "value", order: "descending", limit: 3 } as const;
+    const { entries, cursor } = await kv.list(all, top);
+    expect(entries.map(({ value }) => value)).toEqual([100, 10, 9]);
+    expect(keysOf((await kv.list(all, { sortBy: "value", keysOnly: true })).entries)).toEqual(
+      [2, 3, 0, 4, 1].map(keyOf),
+    );
+    await expect(kv.list(all, { ...top, cursor })).rejects.toThrow("cannot be continued");
+  });
+
   it("list() reads at one revision while other calls write", async () => {
     const { kv } = cluster;
     await fill(kv, 400, () => "0".padEnd(8_000));

@@ -50,27 +50,29 @@ function expected(value: unknown, isWhole = true): unknown {
   return Object.fromEntries(fields.map(([key, each]) => [key, expected(each, false)]));
 }
 
-/** The value that the machine's next command or query returns. */
-let answer: unknown;
 const echo = defineMachine({
   name: "echo",
   initial: () => ({ last: null as unknown }),
   apply(state, command: unknown) {
-    if (command === "answer") return answer;
+    if (typeof command === "string" && command.startsWith("answer ")) return values[Number(command.slice(7))];
     state.last = command;
     return undefined;
   },
-  queries: { last: (state) => state.last, echo: (_, argument: unknown) => argument, answer: () => answer },
+  queries: {
+    last: (state) => state.last,
+    echo: (_, argument: unknown) => argument,
+    answer: (_, at: number) => values[at],
+  },
 });
 
-type Trip = (cluster: Cluster, name: string, value: Json) => Promise<unknown>;
+type Trip = (cluster: Cluster, name: string, value: Json, at: number) => Promise<unknown>;
 
 const afterWrite =
   (write: Trip): Trip =>
-  async (cluster, name, value) => {
+  async (cluster, name, value, at) => {
     await using watch = cluster.kv.watch({ prefix: name });
     await watch.started();
-    await write(cluster, name, value);
+    await write(cluster, name, value, at);
     const { value: event } = await watch.next();
     const [entry] = (await cluster.kv.list({ prefix: name })).entries;
     await using cache = await cluster.kv.cache(name);
@@ -146,14 +148,8 @@ const trips: Record<string, Trip> = {
     return cluster.machine(echo).query("last");
   },
   "a query's argument": (cluster, _, value) => cluster.machine(echo).query("echo", value),
-  "a machine's result"(cluster, _, value) {
-    answer = value;
-    return cluster.machine(echo).propose("answer");
-  },
-  "a query's answer"(cluster, _, value) {
-    answer = value;
-    return cluster.machine(echo).query("answer");
-  },
+  "a machine's result": (cluster, _name, _value, at) => cluster.machine(echo).propose(`answer ${at}`),
+  "a query's answer": (cluster, _name, _value, at) => cluster.machine(echo).query("answer", at),
 };
 
 it.each(Object.entries(trips))("%s", async (_, trip) => {
@@ -161,7 +157,7 @@ it.each(Object.entries(trips))("%s", async (_, trip) => {
     const cluster = world.connect("app");
     let accepted = 0;
     for (const [at, value] of values.entries()) {
-      const [outcome] = await Promise.allSettled([trip(cluster, `v${at}/`, value as Json)]);
+      const [outcome] = await Promise.allSettled([trip(cluster, `v${at}/`, value as Json, at)]);
       if (outcome.status === "rejected") {
         expect(outcome.reason.message).toMatch(/Cannot store the|lone surrogate|at most \d+ are allowed/);
       } else {

@@ -271,7 +271,6 @@ it("a list filters, sorts and then limits", async () => {
   expect(page).toMatchObject({
     entries: [{ key: "c" }, { key: "b" }],
     more: true,
-    cursor: undefined,
   });
 });
 

@@ -299,8 +299,8 @@ describe("a machine whose commands wait", () => {
   it("does not hold up the writes of the store, and refuses further commands if it is far behind", () =>
     deployed(Array(3).fill([rejecting]), [9], async (fleet) => {
       await fleet.lead("n1");
-      // The check of readiness waits for the machine too.
-      await fleet.world.until(() => fleet.node("n1").raft.hasCaughtUp);
+      // The new leader's check of its readiness waits for the machine too.
+      await fleet.world.sleep(100);
       const run = fleet.node("n1").host.runs.get("counter")!;
       const caughtUp = vi.spyOn(run, "caughtUp").mockReturnValue(new Promise(() => {}));
       const waiting = Promise.allSettled(

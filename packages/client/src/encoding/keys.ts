@@ -67,6 +67,8 @@ function bytesOfKey(key: unknown, label: string): ByteString {
 }
 
 const keySetNames = { key: true, prefix: true, from: true, to: true };
+const hintFor = (name: string): string | undefined =>
+  name === "limit" ? "pass it in the second argument" : undefined;
 
 export function requireKeySet(keys: KeySet): void {
   const fields = Object.keys(keySetNames).filter((name) => name in propertiesOf(keys));
@@ -84,7 +86,7 @@ export function requireKeySet(keys: KeySet): void {
           : ""),
     );
   }
-  rejectUnknownOptions(keys, { call: "a key set", names: keySetNames });
+  rejectUnknownOptions(keys, { call: "a key set", names: keySetNames, hintFor });
 }
 
 export function rangeOf(keys: KeySet): KeyRange {

@@ -22,7 +22,7 @@ import {
   selectionOf,
 } from "../encoding/lists.ts";
 import { collect, type Items, ListSize, pacedRequests } from "../encoding/paging.ts";
-import { keyValueOf } from "../encoding/values.ts";
+import { decodeValue, keyValueOf } from "../encoding/values.ts";
 import { CompactedError } from "../errors.ts";
 import { checkOptions } from "../options.ts";
 import { type CallResult, type RequestPorts, reading, runCall, unexpectedResponse } from "../rpc/retry.ts";
@@ -31,6 +31,8 @@ type ReadPorts = RequestPorts & { readonly clock: Clock };
 
 /** Other clients' writes can push the revision of a long list out of the history. The list then starts again. */
 const maxListAttempts = 3;
+/** Longer than any number that JavaScript prints. */
+const maxNumberBytes = 32;
 const listRemedy = "Read it with kv.pages(), or pass a smaller limit.";
 
 export async function get<T>(
@@ -115,13 +117,17 @@ function inKeyOrder(reader: RangeReader, limit: number): Promise<Items<StoredKey
   });
 }
 
-/** A node sorts only what fits in one response. The client sorts a longer list, which it reads in key order. */
+/**
+ * A node sorts only what fits in one response, and sorts values as bytes. The client sorts a longer list, or one with
+ * JSON values, which it reads in key order.
+ */
 async function sorted(reader: RangeReader, limit: number): Promise<Items<StoredKeyValue>> {
   const first = await reader.read(undefined, limit);
-  if (!first.more || first.items.length === limit) return first;
   const { sortBy = "value", reverse, keysOnly } = reader.query;
+  const mayHaveNumbers = sortBy === "value" && first.items.some(({ format }) => format === "json");
+  if (!mayHaveNumbers && (!first.more || first.items.length === limit)) return first;
   const order = (a: StoredKeyValue, b: StoredKeyValue): number =>
-    (reverse ? -1 : 1) * (sortBy === "value" ? Buffer.compare(a.value, b.value) : a[sortBy] - b[sortBy]);
+    (reverse ? -1 : 1) * (sortBy === "value" ? valueOrder(a, b) : a[sortBy] - b[sortBy]);
   const byKey = { sortBy: undefined, reverse: false, keysOnly: keysOnly && sortBy !== "value" };
   let items: StoredKeyValue[] = [];
   let more = false;
@@ -141,6 +147,17 @@ async function sorted(reader: RangeReader, limit: number): Promise<Items<StoredK
   return { items: items.sort(order), more };
 }
 
+/** Numbers come first, by size. Other values are in byte order. */
+function valueOrder(a: StoredKeyValue, b: StoredKeyValue): number {
+  return numberIn(a) - numberIn(b) || Buffer.compare(a.value, b.value);
+}
+
+/** Returns `Infinity` for any other value. */
+function numberIn(pair: StoredKeyValue): number {
+  const value = pair.format === "json" && pair.value.length <= maxNumberBytes ? decodeValue(pair) : undefined;
+  return typeof value === "number" ? value : Infinity;
+}
+
 /** Reads pages of one range, all from the same cluster and at the same revision. */
 class RangeReader {
   readonly query: Omit<RangeQuery, "limit">;
@@ -155,7 +172,9 @@ class RangeReader {
     requireListOptions(order, keysOnly);
     const selection = selectionOf(options);
     if (selection.sortBy !== undefined && cursor !== undefined) {
-      throw invalidArgument("cursor requires a list that is sorted by key.");
+      throw invalidArgument(
+        "A list with sortBy cannot be continued with a cursor. Pass a higher limit, or none.",
+      );
     }
     const resumed = cursor === undefined ? undefined : rangeFrom(whole, cursor, order);
     this.query = { range: resumed?.range ?? whole, reverse: order === "descending", keysOnly, ...selection };
@@ -191,8 +210,9 @@ class RangeReader {
 
   /** Call `read` first. */
   pageOf<T>({ items, more }: Items<StoredKeyValue>): Page<T> {
-    const { keysOnly, reverse, sortBy } = this.query;
-    const last = more && sortBy === undefined ? items.at(-1) : undefined;
+    const { keysOnly, reverse } = this.query;
+    // The cursor of a sorted list is refused. Without one, a loop would take the first page for the last.
+    const last = more ? items.at(-1) : undefined;
     return {
       entries: refusingPairs(items.map((pair) => keyValueOf(pair, keysOnly) as KeyValue<T>)),
       cursor: last && cursorAfter(last.key, reverse ? "descending" : "ascending", this.#clusterId as string),
