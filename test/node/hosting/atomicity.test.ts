@@ -1,6 +1,6 @@
 /** A command that fails changes nothing, from cluster version 2 on. */
 
-import { inspect } from "node:util";
+import { inspect, isDeepStrictEqual } from "node:util";
 import { silentLogger, type WorkQueue } from "@quorate/base";
 import type { AnyMachineDefinition } from "@quorate/client";
 import { createMachineHost } from "@quorate/kv";
@@ -23,7 +23,13 @@ async function replica(definition: Code | undefined, version = 2) {
   const raise = () => Object.assign(host.store, { version: 2, release: "0.2.0" });
   if (version === 2) raise();
   const tasks: (() => boolean)[] = [];
-  host.runs.start(() => ({ repeat: (task) => void tasks.push(task) }) as WorkQueue, virtualClock());
+  const snapshots: Uint8Array[][] = [];
+  const takeSnapshot = () => tasks.push(() => !snapshots.push([...host.machine.view().chunks()]));
+  host.runs.start(
+    () => ({ repeat: (task) => void tasks.push(task) }) as WorkQueue,
+    virtualClock(),
+    takeSnapshot,
+  );
   const work = (): void => {
     while (tasks.length > 0) if (!tasks[0]?.()) tasks.shift();
   };
@@ -38,6 +44,7 @@ async function replica(definition: Code | undefined, version = 2) {
   return {
     host,
     loads,
+    snapshots,
     raise,
     work,
     store,
@@ -70,80 +77,28 @@ describe("a command that throws", () => {
     record: { a: 1, b: 2 } as Record<string, unknown>,
     at: new Date(5),
     bytes: Uint8Array.of(1),
-    // Neither the sample of the state nor its top levels reach the innermost object.
-    deep: Array.from({ length: 60 }).reduce<Deep>((next) => ({ next, n: 0 }), { n: 0 }),
   });
-  type Deep = { next?: Deep; n: number; set?: Set<object> };
   type Change = (state: ReturnType<typeof initial>) => unknown;
-  const innermost = (deep: Deep): Deep => (deep.next === undefined ? deep : innermost(deep.next));
-
-  /** Returns how often the state was loaded for a command that was not the first to throw. */
-  async function loadsToUndo(change: Change, prepare: Change = () => {}): Promise<number> {
-    const apply = (state: ReturnType<typeof initial>, kind: string): void => {
-      if (kind === "prepare") return void prepare(state);
-      try {
-        change(state);
-      } catch {
-        // Only a view of the state gets here.
-      }
-      throw new Error("No.");
-    };
-    const one = await replica({ initial, apply });
-    one.propose("prepare");
-    const expected = initial();
-    prepare(expected);
-    expect(one.propose("first")).toEqual({ text: "No.", isUndone: true });
-    const before = one.loads.length;
-    expect(one.propose("second")).toEqual({ text: "No.", isUndone: true });
-    expect(one.state()).toBe(show(expected));
-    return one.loads.length - before;
-  }
 
   it.each<Change>([
     () => {},
     ({ map }) => map.get("a")!.n--,
-    ({ map }) => map.set("a", { n: 5 }).set("c", map.get("b")!).get("c")!.n++,
-    ({ set, map }) => set.add(1).add(3).add(map.get("a")),
-    ({ list }) => [list.push(4, 5), list.sort(), list.unshift(0)],
-    ({ record }) => Object.assign(record, { a: undefined, c: [], 1: 1 }),
-    ({ record, list }) => Object.assign(record, { list }).list.push(1),
-    ({ deep }) => innermost(deep).n++,
-  ])("is undone without a rebuild: %s", async (change) => {
-    expect(await loadsToUndo(change)).toBe(0);
-  });
-
-  it.each<[Change, Change?]>([
-    [({ map }) => map.delete("a")],
-    [({ set }) => set.clear()],
-    [({ list }) => list.shift()],
-    [({ list }) => Object.assign(list, { length: 0 })],
-    [({ record }) => delete record.a],
-    [({ record }) => Object.freeze(record)],
-    [({ record }) => Reflect.set(record, "__proto__", { c: 1 })],
-    [({ at }) => at.setTime(0)],
-    [({ bytes }) => bytes.fill(0)],
-    [({ list }) => Array.from({ length: 600 }, () => list.push(1))],
-    [({ map }) => Map.prototype.clear.call(map)],
-    [({ deep }) => structuredClone(deep) && innermost(deep).n++],
-    [
-      ({ deep }) => innermost(deep).set?.add({}),
-      ({ deep }) => Object.assign(innermost(deep), { set: new Set() }),
-    ],
-  ])("is undone by a rebuild: %s", async (change, prepare) => {
-    expect(await loadsToUndo(change, prepare)).toBeGreaterThan(0);
-  });
-
-  it("is undone by a rebuild if it fails in another way on a view", async () => {
-    const apply = (state: ReturnType<typeof initial>): void => {
-      Set.prototype.has.call(state.set, 1);
-      throw new Error(`No ${innermost(state.deep).n++}.`);
+    ({ map }) => [map.delete("a"), map.set("a", { n: 5 })],
+    ({ set }) => set.clear(),
+    ({ list }) => [list.push(4, 5), list.sort(), list.shift()],
+    ({ record }) => [delete record.a, Object.freeze(record)],
+    ({ record }) => Reflect.set(record, "__proto__", { c: 1 }),
+    ({ at, bytes }) => [at.setTime(0), bytes.fill(0)],
+    // On a proxy of the state, this would take another path.
+    ({ set, list }) => isDeepStrictEqual(set, new Set([1, 2])) && list.pop(),
+  ])("changes nothing: %s", async (change) => {
+    const apply: Change = (state) => {
+      change(state);
+      throw new Error("No.");
     };
     const one = await replica({ initial, apply });
-    expect([one.propose(1).text, one.propose(2).text, one.state()]).toEqual([
-      "No 0.",
-      "No 0.",
-      show(initial()),
-    ]);
+    for (const command of [1, 2]) expect(one.propose(command)).toEqual({ text: "No.", isUndone: true });
+    expect(one.state()).toBe(show(initial()));
   });
 });
 
@@ -184,7 +139,7 @@ describe("a command from before cluster version 2", () => {
   });
 });
 
-describe("a series of commands that each need a rebuild", () => {
+describe("a series of commands that throw", () => {
   it("is replayed with a number of calls that is linear in its length", async () => {
     let calls = 0;
     const apply = (state: { n?: number }, isBad: boolean): void => {
@@ -196,6 +151,20 @@ describe("a series of commands that each need a rebuild", () => {
     for (let count = 0; count < 400; count += 1) one.store(count % 2 === 1);
     expect(one.state()).toBe(show({ n: 200 }));
     expect(calls).toBeLessThan(400 * 6);
+  });
+
+  it("causes a snapshot of a large state, so that a restart does not repeat the rebuilds", async () => {
+    const large = {
+      ...list,
+      initial: () => Array.from({ length: 100 }, (_, at) => String(at).repeat(20_000)),
+    };
+    const one = await replica(large);
+    for (let count = 0; count < 30 && one.snapshots.length === 0; count += 1) one.propose("throw");
+    expect(one.snapshots).toHaveLength(1);
+    const restarted = await replica(large);
+    restarted.install(one.snapshots[0]!);
+    expect(restarted.propose(1).text).toBe("101");
+    expect(restarted.loads).toHaveLength(1);
   });
 
   it("is refused once many commands wait for a rebuild", async () => {

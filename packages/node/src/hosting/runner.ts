@@ -32,12 +32,10 @@ import { maxFeatures } from "@quorate/raft";
 import { withToJson } from "./earlierResults.ts";
 import { isExhaustion, isTimeout, messageOf } from "./limitedRun.ts";
 import { importDefault } from "./machineModule.ts";
-import { QueryGuard } from "./queryGuard.ts";
+import { changeRefusal, QueryGuard } from "./queryGuard.ts";
 import { isChangedCopy, ReducerError, reducerRemedy } from "./reducerCheck.ts";
 import { hashMachineState, loadState, saveState } from "./savedState.ts";
-import { changeRefusal } from "./stateView.ts";
 import { MachineSupervisor } from "./supervisor.ts";
-import { tryCommand } from "./trialRun.ts";
 
 /** A definition, or the URL of a module whose default export is a definition. */
 export type MachineSource = AnyMachineDefinition | URL | string;
@@ -229,9 +227,7 @@ class GuardedMachine implements MachineInstance {
     };
     const applySome = (forMs: number): void => {
       const endMs = performance.now() + forMs;
-      // A trial run must not use up the time of the real one.
-      const limitMs = timeoutMs * (supervisor.triesCommands ? 2 : 1) + sharedLimitMs;
-      supervisor.runLimited("applying a command", limitMs, () => {
+      supervisor.runLimited("applying a command", timeoutMs + sharedLimitMs, () => {
         do applyNext();
         while (hasNext() && performance.now() < endMs);
       });
@@ -262,23 +258,23 @@ class GuardedMachine implements MachineInstance {
 
   #applyOne(command: StoredCommand, errors: { err: unknown; index: number }[]): MachineResult {
     const { index, isAtomic, maxResultBytes: reservedBytes } = command;
-    const { definition, state } = this.#loaded;
-    const supervisor = this.#supervisor;
     this.#hash = undefined;
-    const apply = (state: unknown): Uint8Array => applyCommand({ definition, state }, command);
-    const undo = isAtomic && supervisor.triesCommands ? tryCommand(state, apply) : undefined;
     try {
-      return { kind: "machineResult", failed: false, data: apply(state), reservedBytes };
+      return {
+        kind: "machineResult",
+        failed: false,
+        data: applyCommand(this.#loaded, command),
+        reservedBytes,
+      };
     } catch (err) {
       if (isExhaustion(err)) throw err;
       errors.push({ err, index });
       if (!isAtomic) return failure(err, reservedBytes);
       const result = { ...failure(err, reservedBytes), isUndone: true } as const;
-      if (undo?.(err)) return result;
+      // Only a rebuild is sure to undo it. A proxy that records the changes can make `apply` take another path.
       this.isChanged = true;
-      supervisor.triesCommands = true;
       // If a query may have changed the state, the rebuild runs the command again, because it may succeed there.
-      if (this.uncheckedQueries === 0) supervisor.skipped.set(command, result);
+      if (this.uncheckedQueries === 0) this.#supervisor.skipped.set(command, result);
       return result;
     }
   }

@@ -5,7 +5,7 @@ import type { ResolvedMachine } from "@quorate/client/internal";
 import type { QueryRefusal, StoredCommand } from "@quorate/kv/machine";
 import type { MachineResult } from "@quorate/protocol";
 import { isTimeout, messageOf, runWithin } from "./limitedRun.ts";
-import { changeRefusal } from "./stateView.ts";
+import { changeRefusal } from "./queryGuard.ts";
 import { withStrayErrors } from "./strayErrors.ts";
 
 /** The time limit for queries after one has run out of time. Fast queries keep working under this limit. */
@@ -28,10 +28,8 @@ export class MachineSupervisor {
   /** For failures that a client can repeat with each command. */
   readonly #commandLogger: Logger;
   readonly clock: Pick<Clock, "nowMs">;
-  /** The failed commands whose changes only a rebuild could undo. Later replays skip them. */
+  /** The failed commands, which a rebuild or a replay skips. */
   readonly skipped: WeakMap<StoredCommand, MachineResult> = new WeakMap();
-  /** True after the first rebuild for a failed command. A machine that never throws does not pay for trial runs. */
-  triesCommands = false;
   /** The query that last used up the full time limit, and the time until which the reduced limit applies. */
   #reduced: { readonly query: string; readonly untilMs: number } | undefined;
   /** By query name. */

@@ -34,6 +34,7 @@ export interface RunPorts {
   repeat(step: () => boolean): void;
   after(delayMs: number, fn: () => void): Cancel | undefined;
   halted(): void;
+  takeSnapshot(): void;
 }
 
 /** The leader refuses commands while an image is overdue by this weight. */
@@ -47,6 +48,8 @@ const fastGrowth = 1.5;
 /** The weight of the commands that may wait for the machine. During a rebuild, each of them may need another one. */
 const maxWaitingBytes = 4 * 1024 * 1024;
 const maxWaitingInRebuildBytes = 65_536;
+/** A restart repeats the rebuilds since the last snapshot. A snapshot follows once they have loaded this much. */
+const maxRebuiltBytes = 32 * 1024 * 1024;
 const maxCommandsPerStep = 256;
 /** The steps that `takeImage` runs at once. They complete the image of a small state. */
 const immediateSteps = 4;
@@ -96,6 +99,7 @@ export class MachineRun {
   #interruptedAt = -1;
   /** The offset after the last failed command that made a rebuild necessary. */
   #rebuiltAt = 0;
+  #rebuiltBytes = 0;
   readonly #checkedNames = new Set<string>();
   #cancelCheck: Cancel | undefined;
   #isGrowing = true;
@@ -270,10 +274,18 @@ export class MachineRun {
     yield* runCommands(running, commands);
     const { isChanged, divergence } = running.instance;
     if (divergence !== undefined) this.diverged(divergence);
-    else if (isChanged) {
-      this.#rebuiltAt = running.offset;
-      this.#discard();
-    }
+    else if (isChanged) this.#rebuild(running.offset);
+  }
+
+  #rebuild(offset: number): void {
+    this.#rebuiltAt = offset;
+    this.#rebuiltBytes += bytesIn(this.#machine.base);
+    this.#discard();
+    if (this.#rebuiltBytes < maxRebuiltBytes) return;
+    this.#rebuiltBytes = 0;
+    // The snapshot must have an image that follows the failed commands.
+    this.#images.push({ offset, done: () => this.#ports.takeSnapshot() });
+    this.#images.sort((a, b) => a.offset - b.offset);
   }
 
   #isImageDue({ offset, triedOffset }: Running): boolean {

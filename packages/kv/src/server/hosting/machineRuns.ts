@@ -13,6 +13,7 @@ export class MachineRuns {
   readonly #runs = new Map<string, MachineRun>();
   #createQueue: (() => WorkQueue) | undefined;
   #clock: Pick<Clock, "after"> | undefined;
+  #takeSnapshot: (() => void) | undefined;
   #isStopped = false;
 
   constructor(store: StoreState, halted: () => void) {
@@ -25,12 +26,14 @@ export class MachineRuns {
         else queue.repeat(() => !this.#isStopped && step());
       };
       const after = (delayMs: number, fn: () => void) => this.#clock?.after(delayMs, fn);
-      this.#runs.set(name, new MachineRun({ store, repeat, after, halted }, name, code));
+      const takeSnapshot = () => this.#takeSnapshot?.();
+      this.#runs.set(name, new MachineRun({ store, repeat, after, halted, takeSnapshot }, name, code));
     }
   }
 
   /** Gives each machine a queue. Without one, a machine does all its work at once. */
-  start(createQueue: () => WorkQueue, clock: Pick<Clock, "after">): void {
+  start(createQueue: () => WorkQueue, clock: Pick<Clock, "after">, takeSnapshot?: () => void): void {
+    this.#takeSnapshot = takeSnapshot;
     this.#clock = clock;
     this.#createQueue = createQueue;
   }
