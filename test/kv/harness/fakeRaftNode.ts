@@ -142,8 +142,8 @@ export class FakeRaftNode implements RaftNode<CommandResult> {
 
   markUsed(): void {}
 
-  holdReads(): never {
-    throw new Error("This node never follows an outage.");
+  holdReadsWhile(): () => void {
+    return () => {};
   }
 
   quorumTime(): QuorumTime {

@@ -78,6 +78,32 @@ describe("an outage", () => {
     }
   });
 
+  it.each([1, 3])("counts if all %d nodes were paused, and the leader keeps its term", (nodes) =>
+    onStage({ nodes }, async (world, { cluster }) => {
+      const { kv, expectCounted } = await write(world);
+      for (let batch = 0; batch < 40; batch += 1) {
+        const then = Array.from({ length: 128 }, (_, at) => ({
+          put: `k/${batch}/${at}`,
+          value: 1,
+          ttlMs: 5_000,
+        }));
+        await kv.txn({ then });
+      }
+      await kv.put("k/last", 1, { ttlMs: 5_000 });
+      const leader = cluster.leader()!;
+      const { term } = leader.running!.raft.status();
+      expect(leader.running!.store!.host.store.keyTimers.pending.size).toBeGreaterThan(0);
+      for (const name of world.nodes) world.pause(name, name === world.leader ? 10_000 : 10_001);
+      await world.sleep(9_990);
+      const [count, { succeeded }] = await Promise.all([
+        kv.count({ prefix: "k/" }),
+        kv.txn({ if: [{ key: "k/last", version: 0 }] }),
+      ]);
+      expect([count, succeeded, leader.running!.raft.status().term]).toEqual([0, true, term]);
+      await expectCounted();
+    }),
+  );
+
   it("hides expired keys from the first call of each kind on each node, even if they fill several entries", () =>
     onStage({}, async (world) => {
       const { kv } = world.connect("client", patient);

@@ -32,10 +32,14 @@ export function outageReading(
   };
 }
 
-/** Returns true if a timer is due, or was set up to `revision` and has not started. */
-export function hasTimerBacklog({ keyTimers }: Pick<StoreState, "keyTimers">, revision: number): boolean {
+/** Returns true if a timer is due at `clockMs`, or was set up to `revision` and has not started. */
+export function hasTimerBacklog(
+  { keyTimers }: Pick<StoreState, "keyTimers">,
+  revision: number,
+  clockMs: number = keyTimers.clockMs,
+): boolean {
   const canStart = (keyTimers.pending.minKey()?.revision ?? Infinity) <= revision;
-  return canStart || firstDueMs(keyTimers) <= keyTimers.clockMs;
+  return canStart || firstDueMs(keyTimers) <= clockMs;
 }
 
 export function advanceKeyClock(
@@ -45,8 +49,8 @@ export function advanceKeyClock(
   const { keyTimers } = context.state;
   // Ignore a reading from an earlier term, because it may be ahead of the current leader's key clock.
   if (leaderTerm !== context.term || clockMs < keyTimers.clockMs) return;
+  keyTimers.downMs += Math.max(0, elapsedMs(keyTimers.wallMs, downUntilMs) - (clockMs - keyTimers.clockMs));
   keyTimers.clockMs = clockMs;
-  keyTimers.downMs += elapsedMs(keyTimers.wallMs, downUntilMs);
   keyTimers.wallMs = wallMs;
   startTimers(context, revision, downUntilMs);
   expireKeys(context);

@@ -84,6 +84,7 @@ export class CoreDriver<Result> {
   #inbox: Event[] = [];
   /** The shared read that is queued for the next turn. */
   #nextRead: Promise<ReadPoint> | undefined;
+  #readGate: { readonly term: number; readonly isHeld: () => boolean } | undefined;
   #turnDue = false;
   #stopped = false;
   /** The last write of the log store, and the turn that first saw it. */
@@ -216,6 +217,20 @@ export class CoreDriver<Result> {
     return disk.readingSinceMs !== undefined || nowMs - this.#stored.atMs >= options.diskStallMs;
   }
 
+  /** See `RaftNode.holdReadsWhile`. */
+  holdReadsWhile(term: number, isHeld: () => boolean): () => void {
+    this.#readGate = { term, isHeld };
+    return () => this.#scheduleTurn();
+  }
+
+  #checkReadGate(nowMs: number): void {
+    const gate = this.#readGate;
+    const { leaderState, currentTerm } = this.state;
+    if (leaderState === undefined || gate?.term !== currentTerm) return;
+    const isHeld = gate.isHeld();
+    if (isHeld !== leaderState.holdsReads) this.#step({ kind: "readsHeld", term: gate.term, isHeld }, nowMs);
+  }
+
   readonly #requestRead = (id: number): void => this.push({ kind: "readRequested", id });
 
   stop(): void {
@@ -241,6 +256,7 @@ export class CoreDriver<Result> {
     // Read the clock after taking the inbox, so that no message appears to arrive before it was sent.
     const nowMs = this.#ports.clock.nowMs();
     try {
+      this.#checkReadGate(nowMs);
       for (const event of events) this.#step(event, nowMs);
       if (this.#knownAppliedIndex > this.#reportedAppliedIndex) {
         this.#reportedAppliedIndex = this.#knownAppliedIndex;

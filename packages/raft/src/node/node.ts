@@ -242,10 +242,8 @@ class RunningNode<Result> implements RaftNode<Result> {
     return this.#probe?.hasRecentRead ?? false;
   }
 
-  holdReads(term: number): () => void {
-    const hold = (isHeld: boolean): void => this.#driver?.push({ kind: "readsHeld", term, isHeld });
-    hold(true);
-    return () => hold(false);
+  holdReadsWhile(term: number, isHeld: () => boolean): () => void {
+    return this.#driver?.holdReadsWhile(term, isHeld) ?? (() => {});
   }
 
   quorumTime(): QuorumTime {

@@ -264,10 +264,11 @@ export interface RaftNode<Result> extends RaftRequests<Result> {
    */
   readonly hasRecentRead: boolean;
   /**
-   * Keeps the leader of `term` from confirming any node's reads, until the returned function is called. To hold the
-   * first reads of the term too, call it from the event `roleChanged`.
+   * Keeps the leader of `term` from confirming any node's reads while `isHeld` returns true. It is called before each
+   * turn of the core, and the returned function causes a turn. To hold the first reads of the term too, call this from
+   * the event `roleChanged`.
    */
-  holdReads(term: number): () => void;
+  holdReadsWhile(term: number, isHeld: () => boolean): () => void;
   /** Returns the time according to the voters. A peer's clock is known from its newest hello. */
   quorumTime(): QuorumTime;
   /** The cluster version at which the cluster starts. It is 1 until this node is initialized. See `BootstrapRecord`. */

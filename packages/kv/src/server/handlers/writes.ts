@@ -243,7 +243,7 @@ export class WriteRequests {
 
   get #followsOutage(): boolean {
     const { leadership, node } = this.#ports;
-    return leadership.current?.ready === undefined && !node.hasRecentRead;
+    return !node.hasRecentRead && (leadership.current?.holdsReads ?? true);
   }
 
   /** A store that lacks entries also looks new. `startRevision` then has no effect. */

@@ -19,7 +19,7 @@ import { nextRecordMs } from "./sessionTracker.ts";
 import { proposeOwn, type TermScope } from "./termScope.ts";
 
 export interface KeyExpirerPorts {
-  readonly node: Pick<RaftNode<CommandResult>, "propose" | "quorumTime">;
+  readonly node: Pick<RaftNode<CommandResult>, "hasRecentRead" | "propose" | "quorumTime">;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly store: Pick<StoreState, "keyTimers" | "queues" | "revision" | "version">;
@@ -83,6 +83,8 @@ export class KeyExpirer {
   #startWithin = { ms: minRecordMs, revision: 0 };
   /** How many entries the next reading gets. See `maxEntries`. */
   #entries = 1;
+  /** The key clock and the revision when this leader found that it had no recent read, as after a pause of all nodes. */
+  #resumed: { readonly clockMs: number; readonly revision: number } | undefined;
   #hasFailed = false;
   #isProposing = false;
   #timer: { readonly dueMs: number; readonly cancel: Cancel } | undefined;
@@ -96,6 +98,17 @@ export class KeyExpirer {
     this.#lastMs = this.#startMs;
     this.#lastRevision = ports.store.revision;
     this.schedule();
+  }
+
+  /** True from an outage that this leader has outlived until the keys that expired in it are deleted. */
+  get isCatchingUp(): boolean {
+    const { node, clock, store } = this.#ports;
+    if (node.hasRecentRead) {
+      this.#resumed = undefined;
+      return false;
+    }
+    this.#resumed ??= { clockMs: clock.bootMs() + this.#offsetMs, revision: store.revision };
+    return hasTimerBacklog(store, this.#resumed.revision, this.#resumed.clockMs);
   }
 
   /** Schedules the next reading. Must be called after each applied entry. */
@@ -186,8 +199,17 @@ export class KeyExpirer {
     this.#startWithin = { ms: minRecordMs, revision };
     this.#isProposing = true;
     const clockMs = Math.max(store.keyTimers.clockMs, Math.floor(this.#lastMs + this.#offsetMs));
-    const wallMs = store.version >= 2 ? node.quorumTime().latestMs : undefined;
-    const command = { kind: "advanceKeyClock", leaderTerm, clockMs, revision, wallMs } as const;
+    const time = store.version >= 2 ? node.quorumTime() : undefined;
+    // The key clock has counted the outage, but the timers that had not started need it too.
+    const downUntilMs = this.isCatchingUp ? time?.earliestMs : undefined;
+    const command = {
+      kind: "advanceKeyClock",
+      leaderTerm,
+      clockMs,
+      revision,
+      wallMs: time?.latestMs,
+      downUntilMs,
+    } as const;
     const proposal = encodeProposal({
       origin: { kind: "anonymous" },
       command,
