@@ -146,7 +146,7 @@ async function listSessions(
     throw invalidArgument(`The "cursor" option must be a session id, not ${cursor}.`);
   }
   const request = pacedRequests(ports.clock, options);
-  const { items } = await collect<SessionReport>(limit, async (last, wanted) => {
+  const items = await collect<SessionReport>(limit, async (last, wanted) => {
     const from = (last?.session ?? cursor) + 1;
     const query = { kind: "listSessions", from, limit: wanted, consistency: "linearizable" } as const;
     const { body } = await runCall(ports, request(), (context) =>

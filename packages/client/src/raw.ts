@@ -40,7 +40,7 @@ export function rawMethods(ports: RequestPorts, router: Router, writer: Writer):
 
 /** Returns the names of the queues that have messages or workers or are paused. */
 export async function listQueues(raw: RawMethods, prefix: string, limit: number): Promise<string[]> {
-  const { items } = await collect<QueueReport>(limit, async (last, wanted) => {
+  const items = await collect<QueueReport>(limit, async (last, wanted) => {
     const from = last === undefined ? "" : keyAfter(last.name);
     const body = await raw.request({ kind: "listQueues", prefix: prefixBytes(prefix), from, limit: wanted });
     if (body.kind !== "queues") throw unexpectedResponse("a read", body, "none");

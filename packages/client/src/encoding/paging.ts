@@ -23,28 +23,30 @@ export function pacedRequests(clock: Clock, { signal, timeoutMs }: RequestOption
 export async function collect<Item>(
   limit: number,
   read: (last: Item | undefined, wanted: number) => Promise<Items<Item>>,
-): Promise<Items<Item>> {
+): Promise<Item[]> {
   const items: Item[] = [];
   for (;;) {
     const page = await read(items.at(-1), Math.min(limit - items.length, maxListLimit));
     for (const item of page.items) items.push(item);
-    if (!page.more || items.length >= limit) return { items, more: page.more };
+    if (!page.more || items.length >= limit) return items;
   }
 }
 
 /** Counts the items of a list, and throws once they are more than one call should keep in memory. */
-export class ListSize {
+export class ListSize<Item> {
+  readonly #bytesOf: (item: Item) => number;
   readonly #remedy: string;
   #items = 0;
   #bytes = 0;
 
-  constructor(remedy: string) {
+  constructor(remedy: string, bytesOf: (item: Item) => number) {
+    this.#bytesOf = bytesOf;
     this.#remedy = remedy;
   }
 
-  add(items: readonly { readonly key?: string; readonly value: Uint8Array }[]): void {
+  add(items: readonly Item[]): void {
     this.#items += items.length;
-    for (const { key = "", value } of items) this.#bytes += key.length + value.length;
+    for (const item of items) this.#bytes += this.#bytesOf(item);
     if (this.#items <= maxListItems && this.#bytes <= maxListBytes) return;
     const limit = this.#items > maxListItems ? `${maxListItems} entries` : `${maxListBytes} bytes`;
     throw new QuorateError(

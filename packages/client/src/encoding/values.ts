@@ -14,7 +14,8 @@ import { losslessJson } from "../json.ts";
 
 /** Values can be large, so they are decoded with the native `TextDecoder`. */
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
-const noBytes = Buffer.alloc(0);
+/** What `keysOnly` leaves of a value. */
+export const noValue: Pick<KeyValue, "value" | "bytes"> = { value: undefined, bytes: Buffer.alloc(0) };
 
 export interface EncodedValue {
   readonly bytes: Uint8Array;
@@ -70,7 +71,7 @@ export function keyValueOf(pair: StoredKeyValue, keysOnly: boolean): KeyValue {
     key: textOfByteString(pair.key),
     keyBytes: bytesOf(pair.key),
     value: keysOnly ? undefined : decodeValue(pair),
-    bytes: keysOnly ? noBytes : asBuffer(pair.value),
+    bytes: keysOnly ? noValue.bytes : asBuffer(pair.value),
     format,
     createRevision,
     modRevision,

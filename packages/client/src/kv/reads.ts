@@ -1,6 +1,7 @@
 /** Implements the reads of `cluster.kv`. */
-import { type Clock, errorCode, invalidArgument, showValue } from "@quorate/base";
+import { type Clock, errorCode, invalidArgument, showValue, yieldTurn } from "@quorate/base";
 import {
+  byteStringOf,
   type Consistency,
   defaultListLimit,
   type KeyRange,
@@ -21,18 +22,17 @@ import {
   requireRevision,
   selectionOf,
 } from "../encoding/lists.ts";
-import { collect, type Items, ListSize, pacedRequests } from "../encoding/paging.ts";
-import { decodeValue, keyValueOf } from "../encoding/values.ts";
+import { type Items, ListSize, pacedRequests } from "../encoding/paging.ts";
+import { keyValueOf, noValue } from "../encoding/values.ts";
 import { CompactedError } from "../errors.ts";
 import { checkOptions } from "../options.ts";
 import { type CallResult, type RequestPorts, reading, runCall, unexpectedResponse } from "../rpc/retry.ts";
 
 type ReadPorts = RequestPorts & { readonly clock: Clock };
+type Query = Omit<RangeQuery, "limit">;
 
 /** Other clients' writes can push the revision of a long list out of the history. The list then starts again. */
 const maxListAttempts = 3;
-/** Longer than any number that JavaScript prints. */
-const maxNumberBytes = 32;
 const listRemedy = "Read it with kv.pages(), or pass a smaller limit.";
 
 export async function get<T>(
@@ -90,7 +90,7 @@ export async function* pages<T>(
   const reader = new RangeReader(ports, options, range, () => ({ signal, timeoutMs }));
   for (let page: Items<StoredKeyValue> | undefined; page?.more !== false; ) {
     page = await reader.read(page?.items.at(-1), limit);
-    yield reader.pageOf(page);
+    yield reader.pageOf(entriesOf(page.items, reader.query.keysOnly), page.more);
   }
 }
 
@@ -100,7 +100,8 @@ export async function list<T>(ports: ReadPorts, options: ListOptions, range: Key
   for (let attempt = 1; ; attempt += 1) {
     const reader = new RangeReader(ports, options, range, request);
     try {
-      return reader.pageOf(await (reader.query.sortBy === undefined ? inKeyOrder : sorted)(reader, limit));
+      const { items, more } = await (reader.query.sortBy === undefined ? inKeyOrder : sorted)(reader, limit);
+      return reader.pageOf(items, more);
     } catch (error) {
       const mayRepeat = options.revision === undefined && attempt < maxListAttempts;
       if (!mayRepeat || errorCode(error) !== "COMPACTED") throw error;
@@ -108,59 +109,67 @@ export async function list<T>(ports: ReadPorts, options: ListOptions, range: Key
   }
 }
 
-function inKeyOrder(reader: RangeReader, limit: number): Promise<Items<StoredKeyValue>> {
-  const size = new ListSize(listRemedy);
-  return collect(limit, async (last, wanted) => {
-    const page = await reader.read(last, wanted);
-    size.add(page.items);
-    return page;
+async function inKeyOrder(reader: RangeReader, limit: number): Promise<Items<KeyValue>> {
+  const items: KeyValue[] = [];
+  const size = new ListSize(listRemedy, bytesOf);
+  const more = await reader.readAll(limit, reader.query, (entries) => {
+    size.add(entries);
+    for (const entry of entries) items.push(entry);
   });
+  return { items, more };
 }
 
 /**
  * A node sorts only what fits in one response, and sorts values as bytes. The client sorts a longer list, or one with
  * JSON values, which it reads in key order.
  */
-async function sorted(reader: RangeReader, limit: number): Promise<Items<StoredKeyValue>> {
+async function sorted(reader: RangeReader, limit: number): Promise<Items<KeyValue>> {
   const first = await reader.read(undefined, limit);
-  const { sortBy = "value", reverse, keysOnly } = reader.query;
+  const { sortBy = "value", reverse, keysOnly, ...rest } = reader.query;
   const mayHaveNumbers = sortBy === "value" && first.items.some(({ format }) => format === "json");
-  if (!mayHaveNumbers && (!first.more || first.items.length === limit)) return first;
-  const order = (a: StoredKeyValue, b: StoredKeyValue): number =>
-    (reverse ? -1 : 1) * (sortBy === "value" ? valueOrder(a, b) : a[sortBy] - b[sortBy]);
-  const byKey = { sortBy: undefined, reverse: false, keysOnly: keysOnly && sortBy !== "value" };
-  let items: StoredKeyValue[] = [];
-  let more = false;
-  let size = new ListSize(listRemedy);
-  for (let page: Items<StoredKeyValue> | undefined; page?.more !== false; ) {
-    page = await reader.read(page?.items.at(-1), maxListLimit, byKey);
-    for (const item of page.items) items.push(item);
-    const isOver = items.length > limit;
-    if (isOver) {
-      // The sort is stable, so that equal entries stay in key order.
-      items = items.sort(order).slice(0, limit);
-      size = new ListSize(listRemedy);
-      more = true;
-    }
-    size.add(isOver ? items : page.items);
+  if (!mayHaveNumbers && (!first.more || first.items.length === limit)) {
+    return { items: entriesOf(first.items, keysOnly), more: first.more };
   }
-  return { items: items.sort(order), more };
+  // The sort is stable, so that equal entries stay in key order.
+  const order = (a: KeyValue, b: KeyValue): number =>
+    (reverse ? -1 : 1) * (sortBy === "value" ? valueOrder(a, b) : a[sortBy] - b[sortBy]);
+  let items: KeyValue[] = [];
+  let more = false;
+  let size = new ListSize(listRemedy, bytesOf);
+  await reader.readAll(
+    Infinity,
+    { ...rest, reverse: false, keysOnly: keysOnly && sortBy !== "value" },
+    (entries) => {
+      for (const entry of entries) items.push(entry);
+      if (items.length <= limit) return size.add(entries);
+      items = items.sort(order).slice(0, limit);
+      more = true;
+      size = new ListSize(listRemedy, bytesOf);
+      size.add(items);
+    },
+  );
+  items.sort(order);
+  if (!keysOnly) return { items, more };
+  return { items: refusingPairs(items.map((entry) => ({ ...entry, ...noValue }))), more };
 }
 
 /** Numbers come first, by size. Other values are in byte order. */
-function valueOrder(a: StoredKeyValue, b: StoredKeyValue): number {
-  return numberIn(a) - numberIn(b) || Buffer.compare(a.value, b.value);
+function valueOrder(a: KeyValue, b: KeyValue): number {
+  const numberIn = ({ value }: KeyValue): number => (typeof value === "number" ? value : Infinity);
+  return numberIn(a) - numberIn(b) || Buffer.compare(a.bytes, b.bytes);
 }
 
-/** Returns `Infinity` for any other value. */
-function numberIn(pair: StoredKeyValue): number {
-  const value = pair.format === "json" && pair.value.length <= maxNumberBytes ? decodeValue(pair) : undefined;
-  return typeof value === "number" ? value : Infinity;
+function bytesOf({ keyBytes, bytes }: KeyValue): number {
+  return keyBytes.length + bytes.length;
+}
+
+function entriesOf(pairs: readonly StoredKeyValue[], keysOnly: boolean): KeyValue[] {
+  return refusingPairs(pairs.map((pair) => keyValueOf(pair, keysOnly)));
 }
 
 /** Reads pages of one range, all from the same cluster and at the same revision. */
 class RangeReader {
-  readonly query: Omit<RangeQuery, "limit">;
+  readonly query: Query;
   readonly #ports: ReadPorts;
   readonly #consistency: Consistency;
   readonly #request: () => RequestOptions;
@@ -189,9 +198,8 @@ class RangeReader {
   async read(
     last: StoredKeyValue | undefined,
     limit: number,
-    changes?: object,
+    query: Query = this.query,
   ): Promise<Items<StoredKeyValue>> {
-    const query = { ...this.query, ...changes };
     const past = this.#revision === undefined ? {} : { revision: this.#revision };
     const body: RequestBody = {
       kind: "list",
@@ -208,14 +216,29 @@ class RangeReader {
     return { items: reply.body.pairs, more: reply.body.more };
   }
 
+  /** Passes the first `limit` entries to `take`, page by page. Returns whether more follow. */
+  async readAll(limit: number, query: Query, take: (entries: KeyValue[]) => void): Promise<boolean> {
+    let page = await this.read(undefined, limit, query);
+    for (let left = limit - page.items.length; page.more && left > 0; left -= page.items.length) {
+      const { items } = page;
+      // Decode this page once the next request is sent, while the node reads.
+      [page] = await Promise.all([
+        this.read(items.at(-1), left, query),
+        yieldTurn(this.#ports.clock).then(() => take(entriesOf(items, query.keysOnly))),
+      ]);
+    }
+    take(entriesOf(page.items, query.keysOnly));
+    return page.more;
+  }
+
   /** Call `read` first. */
-  pageOf<T>({ items, more }: Items<StoredKeyValue>): Page<T> {
-    const { keysOnly, reverse } = this.query;
+  pageOf<T>(entries: readonly KeyValue[], more: boolean): Page<T> {
     // The cursor of a sorted list is refused. Without one, a loop would take the first page for the last.
-    const last = more ? items.at(-1) : undefined;
+    const last = more ? entries.at(-1) : undefined;
+    const order = this.query.reverse ? "descending" : "ascending";
     return {
-      entries: refusingPairs(items.map((pair) => keyValueOf(pair, keysOnly) as KeyValue<T>)),
-      cursor: last && cursorAfter(last.key, reverse ? "descending" : "ascending", this.#clusterId as string),
+      entries: entries as readonly KeyValue<T>[],
+      cursor: last && cursorAfter(byteStringOf(last.keyBytes), order, this.#clusterId as string),
       more,
       revision: this.#revision as number,
     };

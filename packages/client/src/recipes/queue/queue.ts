@@ -281,8 +281,8 @@ async function peek<Body>(
   options: LimitOptions,
 ): Promise<MessageInfo<Body>[]> {
   const request = pacedRequests(clock, options);
-  const size = new ListSize("Pass a smaller limit.");
-  const { items } = await collect<MessageReport>(options.limit ?? Infinity, async (last, limit) => {
+  const size = new ListSize<MessageReport>("Pass a smaller limit.", ({ value }) => value.length);
+  const items = await collect<MessageReport>(options.limit ?? Infinity, async (last, limit) => {
     const select = { kind: "state", state, from: last === undefined ? 0 : last.id + 1, limit } as const;
     const page = await requests.request({ kind: "peekMessages", name, select }, "messages", request());
     size.add(page.messages);
