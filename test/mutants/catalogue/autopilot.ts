@@ -27,7 +27,7 @@ export const autopilot: readonly Mutant[] = [
     id: "tokens-restart",
     name: "a new cluster counts its tokens from 1",
     file: "packages/kv/src/server/handlers/writes.ts",
-    find: "revisionFromClock && host.store.revision === 0",
+    find: "this.#options.revisionFromClock === true && this.#ports.host.store.revision === 0",
     replace: "false",
     killedBy: "test/node/autopilot/seeds.gate.test.ts",
     search: { ...runs, as: ["tokens never restart"] },

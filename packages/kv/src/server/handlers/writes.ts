@@ -233,8 +233,9 @@ export class WriteRequests {
   /** Proposes a command, after any preparation and after the commands that wait for it. */
   #propose(proposal: Uint8Array): Promise<{ readonly result: CommandResult }> {
     const { node } = this.#ports;
-    if (this.#preparing === undefined && !this.#followsOutage && !this.#lacksRevision)
+    if (this.#preparing === undefined && !this.#followsOutage && !this.#lacksRevision) {
       return node.propose(proposal);
+    }
     this.#preparing ??= this.#prepare().finally(() => {
       this.#preparing = undefined;
     });

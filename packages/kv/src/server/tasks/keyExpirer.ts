@@ -83,7 +83,7 @@ export class KeyExpirer {
   #startWithin = { ms: minRecordMs, revision: 0 };
   /** How many entries the next reading gets. See `maxEntries`. */
   #entries = 1;
-  /** The key clock and the revision when this leader found that it had no recent read, as after a pause of all nodes. */
+  /** The key clock and the revision when this leader found that it had no recent read, as after a pause. */
   #resumed: { readonly clockMs: number; readonly revision: number } | undefined;
   #hasFailed = false;
   #isProposing = false;
