@@ -51,6 +51,8 @@ const maxEntries = 32;
 
 /** How often the leader looks at the wall clock while a message is delayed, because that clock can jump. */
 const wallCheckMs = 1_000;
+/** Longer than the time between two turns of an idle node. */
+const minPauseMs = 3_000;
 
 /**
  * Counts the outage that preceded this term, and resolves once the keys that expired in it are deleted, or the term has
@@ -83,8 +85,10 @@ export class KeyExpirer {
   #startWithin = { ms: minRecordMs, revision: 0 };
   /** How many entries the next reading gets. See `maxEntries`. */
   #entries = 1;
-  /** The key clock and the revision when this leader found that it had no recent read, as after a pause. */
+  /** The key clock and the revision at the end of a pause. */
   #resumed: { readonly clockMs: number; readonly revision: number } | undefined;
+  /** When `isCatchingUp` was last read. */
+  #checkedMs: number;
   #hasFailed = false;
   #isProposing = false;
   #timer: { readonly dueMs: number; readonly cancel: Cancel } | undefined;
@@ -96,19 +100,27 @@ export class KeyExpirer {
     this.#startMs = ports.clock.bootMs();
     this.#offsetMs = ports.store.keyTimers.clockMs - this.#startMs;
     this.#lastMs = this.#startMs;
+    this.#checkedMs = this.#startMs;
     this.#lastRevision = ports.store.revision;
     this.schedule();
   }
 
-  /** True from an outage that this leader has outlived until the keys that expired in it are deleted. */
+  /**
+   * True from a pause that this leader has outlived until the keys that expired in it are deleted. Must be read in each
+   * turn of the node, so that a gap shows the pause. A leader that is only slow must not delay its reads further.
+   */
   get isCatchingUp(): boolean {
     const { node, clock, store } = this.#ports;
-    if (node.hasRecentRead) {
-      this.#resumed = undefined;
-      return false;
+    const nowMs = clock.bootMs();
+    if (nowMs - this.#checkedMs >= minPauseMs && !node.hasRecentRead) {
+      this.#resumed = { clockMs: nowMs + this.#offsetMs, revision: store.revision };
     }
-    this.#resumed ??= { clockMs: clock.bootMs() + this.#offsetMs, revision: store.revision };
-    return hasTimerBacklog(store, this.#resumed.revision, this.#resumed.clockMs);
+    this.#checkedMs = nowMs;
+    const resumed = this.#resumed;
+    if (resumed !== undefined && !hasTimerBacklog(store, resumed.revision, resumed.clockMs)) {
+      this.#resumed = undefined;
+    }
+    return this.#resumed !== undefined;
   }
 
   /** Schedules the next reading. Must be called after each applied entry. */
