@@ -27,8 +27,8 @@ export class Expiry implements Feature<"expiry"> {
   /** The value of each key that is in `ends`. */
   readonly #counts = new Map<string, number>();
   readonly #context: FeatureContext;
-  /** The wall time of the last reading. */
-  #wallMs = 0;
+  /** The last reading. */
+  #last = { clockMs: 0, wallMs: 0 };
 
   constructor(context: FeatureContext) {
     this.#context = context;
@@ -93,16 +93,19 @@ export class Expiry implements Feature<"expiry"> {
     }
   }
 
-  /** An outage counts from the last reading. For a timer that has not started, it counts from the write. */
-  #countOutage({ wallMs = 0, downUntilMs = 0 }: CommandOf<"advanceKeyClock">): void {
+  /**
+   * An outage counts from the last reading, unless the key clock has counted it. For a timer that this reading starts,
+   * it counts from the write.
+   */
+  #countOutage({ clockMs, revision, wallMs = 0, downUntilMs = 0 }: CommandOf<"advanceKeyClock">): void {
+    const since = (fromMs: number): number => (fromMs === 0 ? 0 : Math.max(0, downUntilMs - fromMs));
+    const uncountedMs = Math.max(0, since(this.#last.wallMs) - (clockMs - this.#last.clockMs));
     for (const end of this.#ends.values()) {
-      if (typeof end !== "object") continue;
-      const fromMs = end.dueMs === undefined ? end.writtenMs : this.#wallMs;
-      const outageMs = fromMs === 0 ? 0 : Math.max(0, downUntilMs - fromMs);
-      end.forMs -= outageMs;
-      if (end.dueMs !== undefined) end.dueMs -= outageMs;
+      if (typeof end !== "object" || end.revision > revision) continue;
+      end.forMs -= end.dueMs === undefined ? since(end.writtenMs) : uncountedMs;
+      if (end.dueMs !== undefined) end.dueMs -= uncountedMs;
     }
-    this.#wallMs = wallMs;
+    this.#last = { clockMs, wallMs };
   }
 
   finish(): Promise<void> {
