@@ -24,8 +24,6 @@ const chain: MachineDefinition<{ hash: number }, number, number, { hash(state: {
     initial: () => ({ hash: 0 }),
     apply(state, command) {
       state.hash = hashNumber(state.hash, command);
-      // A node can undo this deletion only by rebuilding the state.
-      if (command % 10 === 0) Reflect.deleteProperty(state, "hash");
       if (isRejected(command)) throw new Error(rejection);
       return state.hash;
     },
