@@ -111,7 +111,7 @@ export async function list<T>(ports: ReadPorts, options: ListOptions, range: Key
 
 async function inKeyOrder(reader: RangeReader, limit: number): Promise<Items<KeyValue>> {
   const items: KeyValue[] = [];
-  const size = new ListSize(listRemedy, bytesOf);
+  const size = new ListSize(listRemedy, sizeOf);
   const more = await reader.readAll(limit, reader.query, (entries) => {
     size.add(entries);
     for (const entry of entries) items.push(entry);
@@ -135,7 +135,7 @@ async function sorted(reader: RangeReader, limit: number): Promise<Items<KeyValu
     (reverse ? -1 : 1) * (sortBy === "value" ? valueOrder(a, b) : a[sortBy] - b[sortBy]);
   let items: KeyValue[] = [];
   let more = false;
-  let size = new ListSize(listRemedy, bytesOf);
+  let size = new ListSize(listRemedy, sizeOf);
   await reader.readAll(
     Infinity,
     { ...rest, reverse: false, keysOnly: keysOnly && sortBy !== "value" },
@@ -144,7 +144,7 @@ async function sorted(reader: RangeReader, limit: number): Promise<Items<KeyValu
       if (items.length <= limit) return size.add(entries);
       items = items.sort(order).slice(0, limit);
       more = true;
-      size = new ListSize(listRemedy, bytesOf);
+      size = new ListSize(listRemedy, sizeOf);
       size.add(items);
     },
   );
@@ -159,7 +159,7 @@ function valueOrder(a: KeyValue, b: KeyValue): number {
   return numberIn(a) - numberIn(b) || Buffer.compare(a.bytes, b.bytes);
 }
 
-function bytesOf({ keyBytes, bytes }: KeyValue): number {
+function sizeOf({ keyBytes, bytes }: KeyValue): number {
   return keyBytes.length + bytes.length;
 }
 
