@@ -17,4 +17,5 @@ export * from "./retry.ts";
 export * from "./scheduler.ts";
 export * from "./system.ts";
 export * from "./taskSet.ts";
+export * from "./text.ts";
 export * from "./waiting.ts";
