@@ -206,7 +206,12 @@ it("a table escapes control characters, because other users choose lease names a
 });
 
 it("prints a message that is due after the last valid Date", async () => {
-  await using cluster = await join({ id: "a", listen: "ws://127.0.0.1:0", isolation: "inline" });
+  await using cluster = await join({
+    id: "a",
+    memory: true,
+    listen: "ws://127.0.0.1:0",
+    isolation: "inline",
+  });
   const endpoints = cluster.node.address;
   await cluster.queue("q").send(1, { atMs: 9e15 });
   using write = vi.spyOn(process.stdout, "write").mockReturnValue(true);

@@ -17,7 +17,7 @@ import type { ParsedOptions } from "../../packages/cli/src/program.ts";
 let cluster: Awaited<ReturnType<typeof join>>;
 
 beforeAll(async () => {
-  cluster = await join({ id: "a", listen: "ws://127.0.0.1:0", isolation: "inline" });
+  cluster = await join({ id: "a", memory: true, listen: "ws://127.0.0.1:0", isolation: "inline" });
 });
 
 afterAll(() => cluster.close());

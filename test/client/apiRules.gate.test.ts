@@ -404,7 +404,7 @@ it.each([
 it.each(["inline", "worker"] as const)(
   "connect() and join() with %s isolation return only public members",
   async (isolation) => {
-    await using embedded = await join({ id: "a", listen: "ws://127.0.0.1:0", isolation });
+    await using embedded = await join({ id: "a", memory: true, listen: "ws://127.0.0.1:0", isolation });
     await using client = connect({ endpoints: [embedded.node.address] });
     await embedded.node.waitUntilReady();
     const { usage, remove, ...shared } = client.namespace("a/");

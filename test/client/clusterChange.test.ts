@@ -10,7 +10,13 @@ import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
 const changed = { code: "CLUSTER_CHANGED", retryable: true, outcome: "none" };
 
 async function start(options: Partial<JoinOptions> = {}): Promise<NodeCluster> {
-  const node = await join({ id: "a", smallRevisions: true, listen: "ws://127.0.0.1:0", ...options });
+  const node = await join({
+    id: "a",
+    memory: options.dataDir === undefined,
+    smallRevisions: true,
+    listen: "ws://127.0.0.1:0",
+    ...options,
+  });
   onTestFinished(() => node.close());
   return node;
 }

@@ -8,7 +8,7 @@ import { expectWarnings } from "../harness/warnings.ts";
 let server: NodeCluster;
 
 beforeAll(async () => {
-  server = await join({ id: "a", listen: "ws://127.0.0.1:0", isolation: "inline" });
+  server = await join({ id: "a", memory: true, listen: "ws://127.0.0.1:0", isolation: "inline" });
 });
 
 afterAll(() => server.close());

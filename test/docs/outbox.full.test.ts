@@ -11,7 +11,7 @@ import { root } from "../tidy/repoFiles.ts";
 async function start() {
   const server = await startPostgresql();
   onTestFinished(() => server[Symbol.asyncDispose]());
-  const cluster = await join({ id: "a", listen: "ws://127.0.0.1:0" });
+  const cluster = await join({ id: "a", memory: true, listen: "ws://127.0.0.1:0" });
   onTestFinished(() => cluster.close());
   const database = await server.connect();
   onTestFinished(() => database.close());

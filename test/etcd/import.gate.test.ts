@@ -9,7 +9,7 @@ import { EtcdSource } from "../../packages/cli/src/commands/import/source.ts";
 async function start(keys: number) {
   const options = { id: "a", smallRevisions: true, requestTimeoutMs: 30_000 };
   const [from, to] = await Promise.all([
-    join({ ...options, etcd: { listen: "http://127.0.0.1:0" } }),
+    join({ memory: true, ...options, etcd: { listen: "http://127.0.0.1:0" } }),
     join(options),
   ]);
   onTestFinished(async () => void (await Promise.all([from.close(), to.close()])));

@@ -568,7 +568,9 @@ it("large ranges wait for room instead of disconnecting each other", async () =>
 
 it("join() rejects an unsafe, malformed or occupied URL", async () => {
   for (const listen of ["http://0.0.0.0:0", "https://127.0.0.1:0", "ws://127.0.0.1:0", "2379"]) {
-    await expect(join({ id: "a", etcd: { listen } })).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
+    await expect(join({ id: "a", memory: true, etcd: { listen } })).rejects.toMatchObject({
+      code: "INVALID_ARGUMENT",
+    });
   }
   const env = { QUORATE_ID: "a", QUORATE_ETCD_LISTEN: (await start()).url };
   await expect(join({ env, memory: true })).rejects.toMatchObject({ code: "IN_USE" });

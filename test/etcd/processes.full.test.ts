@@ -33,6 +33,7 @@ it.for(["worker", "process"] as const)(
   async (isolation) => {
     await using cluster = await join({
       id: "a",
+      memory: true,
       isolation,
       requestTimeoutMs: 30_000,
       etcd: { listen: "http://127.0.0.1:0" },

@@ -15,7 +15,13 @@ import type {
 import { sampleOf } from "../../packages/node/src/dashboard/browser/traffic.ts";
 
 async function start(options: { ui?: boolean; secret?: string } = { ui: true }) {
-  const cluster = await join({ id: "a", listen: "ws://127.0.0.1:0", isolation: "inline", ...options });
+  const cluster = await join({
+    id: "a",
+    memory: true,
+    listen: "ws://127.0.0.1:0",
+    isolation: "inline",
+    ...options,
+  });
   onTestFinished(() => cluster.close());
   await cluster.kv.put("a", "hidden");
   const base = cluster.node.address.replace("ws", "http");

@@ -279,6 +279,7 @@ it("lets a reader browse 100,000 keys of a node in a worker, and shows HTML as t
   const secret = "a-secret-that-is-long-enough";
   await using cluster = await join({
     id: "a",
+    memory: true,
     listen: "ws://127.0.0.1:0",
     isolation: "worker",
     ui: true,

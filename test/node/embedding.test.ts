@@ -22,7 +22,7 @@ describe.each([
   it("as a logger causes one warning per cluster object and nothing else", async () => {
     using warnings = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
     const logger = { debug: fn, info: fn, warn: fn, error: fn };
-    await using cluster = await join({ id: "a", listen, logger });
+    await using cluster = await join({ id: "a", memory: true, listen, logger });
     const client = connect({ endpoints: [cluster.node.address], logger });
     await client.kv.put("k", 1);
     await client.close();
@@ -46,6 +46,7 @@ describe("join()", () => {
     const port = await freePortBlock(1);
     await using _cluster = await join({
       id: "a",
+      memory: true,
       listen: `ws://127.0.0.1:${port}`,
       peers: { a: "ws://a.test:1" },
       allowedHosts: ["b.test"],
@@ -63,6 +64,7 @@ describe("join()", () => {
     late.mockRejectedValueOnce(new QuorateError("UNAVAILABLE", "Not yet.", { retryable: true }));
     await using _cluster = await join({
       id: "a",
+      memory: true,
       listen,
       ...withPorts({ network: { ...network, listen: late } }),
     });
@@ -70,7 +72,7 @@ describe("join()", () => {
   });
 
   it("stops waiting after 30 s, or if it is aborted", async () => {
-    const options = { id: "a", listen: "ws://192.0.2.1:0", insecure: true };
+    const options = { id: "a", memory: true, listen: "ws://192.0.2.1:0", insecure: true };
     await expect(join({ ...options, signal: AbortSignal.timeout(50) })).rejects.toMatchObject({
       code: "ABORTED",
     });

@@ -186,7 +186,7 @@ describe("a second join() in one process", () => {
     await expect(join(options)).rejects.toMatchObject(refused("IN_USE"));
     const first = await starting;
     await expect(join({ ...options, dataDir: link })).rejects.toMatchObject(refused("IN_USE"));
-    await expect(join({ id: "b", listen })).rejects.toMatchObject(refused("IN_USE"));
+    await expect(join({ id: "b", memory: true, listen })).rejects.toMatchObject(refused("IN_USE"));
     void first.close();
     await (await join(options)).close();
   });

@@ -83,7 +83,9 @@ async function setUp(mode: Mode) {
   const address = `ws://127.0.0.1:${port + 1}`;
   const dataDir = `${temporaryDirectory()}/data`;
   const client =
-    mode === "connect" ? await join({ id: "a", listen: address }) : connect({ endpoints: [address] });
+    mode === "connect"
+      ? await join({ id: "a", memory: true, listen: address })
+      : connect({ endpoints: [address] });
   onTestFinished(() => client.close());
   const embedded = { QUORATE_ID: "a", QUORATE_PEERS: `a=${address}`, QUORATE_DATA_DIR: dataDir };
   const cluster = mode === "connect" ? { QUORATE_ENDPOINTS: address } : embedded;

@@ -46,7 +46,7 @@ it("names the version of fast-check that it needs", async () => {
 
 it("a node in a worker serves the dashboard", async () => {
   const script = `import { join } from "quorate";
-    const cluster = await join({ id: "a", listen: "ws://127.0.0.1:0", isolation: "worker", ui: true });
+    const cluster = await join({ id: "a", memory: true, listen: "ws://127.0.0.1:0", isolation: "worker", ui: true });
     const response = await fetch(cluster.node.address.replace("ws", "http") + "/ui/app.js");
     console.log((await response.text()).includes("Lease holders"));
     await cluster.close();`;
@@ -111,7 +111,7 @@ const serverSource =
   /^(kv|node|storage|etcd|sim|raft(?!\/core\/types)|transport\/(links|websocket\/(listen|http)))\b/;
 
 it("connect() loads no server code", async () => {
-  await using node = await join({ id: "a", listen: "ws://127.0.0.1:0" });
+  await using node = await join({ id: "a", memory: true, listen: "ws://127.0.0.1:0" });
   const sources = await loadedSources(`
     const client = require("quorate").connect({ endpoints: ["${node.node.address}"] });
     await client.kv.put("key", 1);

@@ -15,9 +15,10 @@ it.for([
 ] as const)("the client runs on %s (%s)", async ([name, flags], { skip }) => {
   const command = runtime(name, skip);
   const secret = "sixteen characters";
-  await using plain = await join({ id: "a", listen: "ws://127.0.0.1:0" });
+  await using plain = await join({ id: "a", memory: true, listen: "ws://127.0.0.1:0" });
   await using secure = await join({
     id: "a",
+    memory: true,
     listen: "wss://127.0.0.1:0",
     secret,
     tls: { cert: certificate, key },

@@ -204,7 +204,7 @@ describe("a dialler with TLS", () => {
 describe("a node with mutual TLS", () => {
   it("serves only health probes without a credential, and reports when its certificates expire", async () => {
     await certs.renew(10);
-    await using cluster = await join({ id: "a", listen: anyPort, tls: filesOf("node-a") });
+    await using cluster = await join({ id: "a", memory: true, listen: anyPort, tls: filesOf("node-a") });
     const { address } = cluster.node;
     await using anonymous = connect({ endpoints: [address], tls: { ca: read("ca.crt") } });
     await expect(anonymous.kv.put("k", 1)).rejects.toThrow(/requires authentication/);
@@ -230,6 +230,7 @@ describe("a node with mutual TLS", () => {
     const logger = { ...silentLogger, info: log, warn: log };
     await using cluster = await join({
       id: "a",
+      memory: true,
       listen: anyPort,
       tls: filesOf("node-a"),
       secret,
@@ -260,7 +261,7 @@ describe("a node with mutual TLS", () => {
   });
 
   it("does not start unless its certificate is valid and names it", async () => {
-    const start = (name: string) => join({ id: "a", listen: anyPort, tls: filesOf(name) });
+    const start = (name: string) => join({ id: "a", memory: true, listen: anyPort, tls: filesOf(name) });
     await expect(start("node-b")).rejects.toThrow("belongs to node b, but this is node a");
     await expect(start("client-b")).rejects.toThrow("urn:quorate:node:a");
     await certs.renew(-0.01);

@@ -49,7 +49,7 @@ it.each<[string, (cluster: Cluster) => Promise<unknown>]>([
 
 it("the clients of connect() and of an isolated node each report ten leases a minute", async () => {
   const warnings = watchWarnings();
-  await using node = await join({ id: "a", isolation: "worker", listen: "ws://127.0.0.1:0" });
+  await using node = await join({ id: "a", memory: true, isolation: "worker", listen: "ws://127.0.0.1:0" });
   await using client = connect({ endpoints: [node.node.address] });
   for (const cluster of [node, client]) {
     for (let n = 0; n < 15; n += 1) await drop(() => cluster.lease.acquire("x", { capacity: 30 }));

@@ -13,7 +13,13 @@ import { closeAll, server } from "../../transport/tcp.ts";
 afterEach(closeAll);
 
 async function startNode(options: Partial<JoinOptions> = {}): Promise<NodeCluster> {
-  const cluster = await join({ id: "a", listen: "ws://127.0.0.1:0", requestTimeoutMs: 60_000, ...options });
+  const cluster = await join({
+    id: "a",
+    memory: options.dataDir === undefined,
+    listen: "ws://127.0.0.1:0",
+    requestTimeoutMs: 60_000,
+    ...options,
+  });
   onTestFinished(() => cluster.close());
   return cluster;
 }

@@ -17,7 +17,7 @@ beforeEach(({ skip }) => {
 });
 
 it("watches a process in another pid namespace", async () => {
-  await using cluster = await join({ id: "a", listen: "ws://127.0.0.1:0" });
+  await using cluster = await join({ id: "a", memory: true, listen: "ws://127.0.0.1:0" });
   const options = { endpoints: [cluster.node.address] };
   const holder = await startHolder("job", options, ["unshare", "--pid", "--kill-child"]);
   expect(await settledState(cluster, "job", options)).toBe("held");
@@ -27,7 +27,7 @@ it("watches a process in another pid namespace", async () => {
 
 it("does not take a client behind a tunnel for a local one", async () => {
   using network = new NamespaceNetwork(["far"]);
-  await using cluster = await join({ id: "a", listen: "ws://127.0.0.1:0" });
+  await using cluster = await join({ id: "a", memory: true, listen: "ws://127.0.0.1:0" });
   const options = { endpoints: [cluster.node.address] };
   const port = Number(new URL(cluster.node.address).port);
   const path = `${temporaryDirectory()}/tunnel`;

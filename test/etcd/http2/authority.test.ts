@@ -28,6 +28,7 @@ function put(authority: string, index: number): string {
 it.for([1, 1_000])("accepts a URL as the authority of a call, in chunks of %i bytes", async (size) => {
   await using cluster = await join({
     id: "a",
+    memory: true,
     requestTimeoutMs: 30_000,
     etcd: { listen: "http://127.0.0.1:0" },
   });

@@ -15,7 +15,12 @@ const version = frame(types.headers, endHeaders | endStream, openStream + 2, hea
 
 /** Opens a connection with one call that waits for its body. The client never closes first. */
 async function openCall(chunkBytes: number) {
-  const cluster = await join({ id: "a", requestTimeoutMs: 30_000, etcd: { listen: "http://127.0.0.1:0" } });
+  const cluster = await join({
+    id: "a",
+    memory: true,
+    requestTimeoutMs: 30_000,
+    etcd: { listen: "http://127.0.0.1:0" },
+  });
   onTestFinished(() => cluster.close());
   using requests = vi.spyOn(Connection.prototype, "holdRequest");
   const socket = connect(Number(new URL(cluster.node.etcdUrl as string).port), "127.0.0.1").setNoDelay();

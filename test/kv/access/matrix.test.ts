@@ -271,7 +271,14 @@ it("only its owner may attach a key to an aliased session", async () => {
 
 it("each HTTP route is allowed only at its level", async () => {
   const secret = "a-secret-that-is-long-enough";
-  const cluster = await join({ id: "a", listen: "ws://127.0.0.1:0", secret, isolation: "inline", ui: true });
+  const cluster = await join({
+    id: "a",
+    memory: true,
+    listen: "ws://127.0.0.1:0",
+    secret,
+    isolation: "inline",
+    ui: true,
+  });
   onTestFinished(() => cluster.close());
   await cluster.roles.add("wrongPrefix", { write: ["app2/"] });
   await cluster.roles.add("reader", { read: ["app/"] });

@@ -79,6 +79,7 @@ describe("a node", () => {
     const isTls = name === "TLS";
     await using cluster = await join({
       ui: true,
+      memory: true,
       id: "a",
       listen: isTls ? "wss://127.0.0.1:0" : listen,
       logger,
@@ -110,7 +111,7 @@ describe("a node", () => {
   });
 
   it("survives random requests and commands, intact or with one byte changed", async () => {
-    await using cluster = await join({ id: "a", listen, logger });
+    await using cluster = await join({ id: "a", memory: true, listen, logger });
     await cluster.lease.acquire("x");
     const commands = proposals.map(
       (each): Request => ({
@@ -196,7 +197,7 @@ describe("a client", () => {
   });
 
   it("survives responses that do not match its requests", async () => {
-    await using cluster = await join({ id: "a", listen, logger });
+    await using cluster = await join({ id: "a", memory: true, listen, logger });
     await cluster.kv.put("k", 0);
     const replacements = fc.sample(fc.tuple(fc.nat(3), responses), runs);
     const real = websocketNetwork({ logger });

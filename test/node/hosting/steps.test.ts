@@ -216,7 +216,12 @@ describe("a large machine", () => {
   });
 
   it("shows its size in the status and the metrics", async () => {
-    await using cluster = await join({ id: "a", listen: "ws://127.0.0.1:0", machines: [records] });
+    await using cluster = await join({
+      id: "a",
+      memory: true,
+      listen: "ws://127.0.0.1:0",
+      machines: [records],
+    });
     for (let count = 1; count <= 17; count += 1) {
       expect(await cluster.machine(records).propose(undefined)).toBe(count);
     }

@@ -65,7 +65,14 @@ describe.each(["worker", "process"] as const)("a node with %s isolation", (isola
     const log = (_: object, message: string) => void messages.push(message);
     const logger = { debug: log, info: log, warn: log, error: log };
     await using inline = await join({ id: "a" });
-    await using cluster = await join({ id: "a", isolation, listen, logger, requestTimeoutMs: 20_000 });
+    await using cluster = await join({
+      id: "a",
+      memory: true,
+      isolation,
+      listen,
+      logger,
+      requestTimeoutMs: 20_000,
+    });
     expect(Object.keys(cluster.node).sort()).toEqual(Object.keys(inline.node).sort());
     const value = "x".repeat(500_000);
     await cluster.kv.put("large", value);
