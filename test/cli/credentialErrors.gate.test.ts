@@ -7,7 +7,7 @@ import { describe, expect, it } from "vitest";
 import { connectionOptions } from "../../packages/cli/src/commands/connection.ts";
 import { runImport } from "../../packages/cli/src/commands/import/command.ts";
 import { nodeOptions } from "../../packages/cli/src/node/options.ts";
-import { checkAddress } from "../../packages/cli/src/optionValues.ts";
+import { addressIn } from "../../packages/cli/src/optionValues.ts";
 import { parseInvocation } from "../../packages/cli/src/program.ts";
 import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
 
@@ -128,14 +128,14 @@ describe("the command line", () => {
   );
 
   it.each(urls)("hides the credential in %s", (url) =>
-    expectHidden(() => checkAddress(url, "--listen"), "…"),
+    expectHidden(() => addressIn(url, "--listen", false), "…"),
   );
 });
 
 describe("the config file", () => {
   it.each([
     [{ secretFile: hidden }, /secretFile in the --config file .*ENOENT/],
-    [{ secretFile: Number(hidden) }, /secretFile must be the path/],
+    [{ secretFile: Number(hidden) }, /secretFile must be a path/],
     [{ tls: { cert: "node.json", key: pem } }, /tls.key in the --config file .*ENOENT/],
     [{ tls: pem }, /tls must be an object/],
     [{ secret: hidden }, /Unknown option secret/],

@@ -102,7 +102,7 @@ describe("node options", () => {
     expect((await withPeers("a=ws://h:1,b=ws://h:2")).peers).toEqual({ a: "ws://h:1", b: "ws://h:2" });
     await expect(withPeers("a=ws://h:1,a=ws://h:2")).rejects.toThrow(/^--peers .* distinct ids/);
     await expect(withPeers("ws://h:1")).rejects.toThrow(/^--peers .*"ws:\/\/h:1"/);
-    await expect(withPeers("a=h:1")).rejects.toThrow("--peers.a must be");
+    await expect(withPeers("a=h")).rejects.toThrow("--peers.a must be");
   });
 
   it("name the flag whose value is out of range", async () => {
@@ -142,7 +142,7 @@ describe("config file validation", () => {
     [{ tls: true }, "tls must be an object"],
     [{ lisen: "ws://h:1" }, "Unknown option lisen"],
     [{ secret: "correct horse battery" }, "Unknown option secret"],
-    [{ insecure: "yes" }, "insecure must be true or false"],
+    [{ insecure: "never" }, "insecure must be true or false"],
     [{ electionTimeoutMs: 300 }, "electionTimeoutMs must be an object"],
     [{ electionTimeoutMs: { min: 1.5, max: 2 } }, "electionTimeoutMs.min must be an integer"],
     [{ logLevel: "loud" }, "logLevel must be one of debug, info"],

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { clusterOptions, nodeSpecs } from "../../packages/cli/src/cluster/options.ts";
 import { connectionOptions, localEndpoints } from "../../packages/cli/src/commands/connection.ts";
 import { writeCondition } from "../../packages/cli/src/commands/kv.ts";
-import { durationOption, integerOption, parseEndpoints } from "../../packages/cli/src/optionValues.ts";
+import { durationOption, integerOption } from "../../packages/cli/src/optionValues.ts";
 
 describe("durations", () => {
   it.each([
@@ -39,30 +39,6 @@ describe("integers", () => {
   });
 });
 
-describe("addresses", () => {
-  it("are lists of ws:// and wss:// with a port", () => {
-    expect(parseEndpoints("ws://a:1, wss://b.example:2/,ws://[::1]:3", "--endpoints")).toEqual([
-      "ws://a:1",
-      "wss://b.example:2",
-      "ws://[::1]:3",
-    ]);
-  });
-
-  it.each([
-    "",
-    ",",
-    "a:1",
-    "http://a:1",
-    "ws://a",
-    "ws://a:1/x",
-    "ws://a:1?x=1",
-    "ws://u@a:1",
-    "ws://a:99999",
-  ])("%j is refused", (text) => {
-    expect(() => parseEndpoints(text, "--endpoints")).toThrow(/^--endpoints .*ws:\/\/host:port/);
-  });
-});
-
 describe("connection options", () => {
   let dir: string;
   beforeAll(() => {
@@ -76,7 +52,7 @@ describe("connection options", () => {
     expect(connectionOptions({}, variable).endpoints).toEqual(["ws://v:1"]);
     expect(connectionOptions({}, {}).endpoints).toEqual(localEndpoints);
     expect(() => connectionOptions({}, { QUORATE_ENDPOINTS: "nonsense" })).toThrow(
-      "QUORATE_ENDPOINTS must be ws://",
+      "QUORATE_ENDPOINTS[0] must be an address",
     );
   });
 
@@ -119,7 +95,7 @@ describe("a local cluster's options", () => {
   });
 
   it.each(["0", "2", "4", "7", "x"])("refuse %s nodes", (nodes) => {
-    expect(() => clusterOptions({ nodes })).toThrow(`--nodes must be 1, 3 or 5, but is "${nodes}"`);
+    expect(() => clusterOptions({ nodes })).toThrow(`--nodes must be one of 1, 3, 5, but is "${nodes}"`);
   });
 
   it("reject conflicting and out-of-range values", () => {

@@ -59,7 +59,7 @@ describe("the options of quorate sim", () => {
     [{ partition: "n1", profile: "disks" }, /--profile cannot be used with --partition/],
     [{ partition: "n6" }, /--partition must name some of the nodes n1 to n5/],
     [{ partition: "n1/n1" }, /--partition must name/],
-    [{ partition: "n1," }, /--partition must name/],
+    [{ partition: "n1,,n2" }, /--partition must name/],
     [{ partition: "n1,n2,n3", nodes: "3" }, /--partition must name/],
     [{ partition: "n1", at: "3s", heal: "2s" }, /--heal counts from the start/],
     [{ partition: "n1", at: "100ms" }, /--at must be at least 1s/],

@@ -3,7 +3,7 @@ import { join } from "@quorate/node";
 import { settings } from "@quorate/node/internal/environment";
 import { expect, it } from "vitest";
 import { knownVariables, listSettings, withClientVariables } from "../../packages/client/src/environment.ts";
-import { connectOptions } from "../../packages/client/src/options.ts";
+import { connectOptions, resolveClientOptions } from "../../packages/client/src/options.ts";
 
 it("knows exactly the variables of clients, nodes and commands", () => {
   const ofOptions = [...settings, ...listSettings(connectOptions)].map(({ variable }) => variable);
@@ -18,7 +18,7 @@ it("connects with the environment of a node", async () => {
     QUORATE_LISTEN: "ws://127.0.0.1:0",
     QUORATE_SECRET: "correct horse battery",
   };
-  await using node = await join({ env, memory: true });
+  await using node = await join({ env, memory: true, singleNode: true });
   const QUORATE_ENDPOINTS = node.node.address?.replace("ws://", "");
   await using client = connect({ env: { ...env, QUORATE_ENDPOINTS } });
   await client.kv.put("k", 1);
@@ -47,13 +47,16 @@ it.each([
   [both, { secretFile: "f" }, { secretFile: "f" }],
   [both, { tls: { certFile: "c" } }, { tls: { certFile: "c" } }],
 ])("merges %j with the options %j", (env, given, expected) => {
-  expect(withClientVariables(env, given)).toEqual(expected);
+  const { endpoints, ...rest } = withClientVariables(env, given);
+  expect({ ...rest, endpoints: endpoints && resolveClientOptions({ ...rest, endpoints }).endpoints }).toEqual(
+    expected,
+  );
 });
 
 it.each([
   [{}, "Set either the endpoints option or the QUORATE_ENDPOINTS variable"],
   [{ QUORATE_ENDPOINT: "a:1" }, "the closest match is QUORATE_ENDPOINTS"],
-  [{ QUORATE_ENDPOINTS: "ws://a" }, "QUORATE_ENDPOINTS must be ws://host:port"],
+  [{ QUORATE_ENDPOINTS: "ws://a" }, "QUORATE_ENDPOINTS[0] must be an address"],
   [{ QUORATE_ENDPOINTS: "ws://user:hidden@a:1" }, 'but is "ws://…@a:1"'],
   [{ QUORATE_ENDPOINTS: "a:1", QUORATE_TOKEN: "" }, "QUORATE_TOKEN is set, but is empty"],
   [null as never, "env must be an object"],

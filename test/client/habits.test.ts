@@ -194,7 +194,7 @@ describe("join()", () => {
     "does not run in memory with %o",
     async (given) => {
       await expect(join({ id: "b", ...given } as never)).rejects.toMatchObject(invalid("no data directory"));
-      await (await join({ id: "b", ...given, memory: true } as never)).close();
+      await (await join({ id: "b", ...given, memory: true, singleNode: true } as never)).close();
     },
   );
 

@@ -50,7 +50,7 @@ describe("QUORATE_* variables", () => {
     const { id, dataDir, peers } = await nodeOptions(flags, env);
     expect({ id, dataDir, peers }).toEqual({ id: "c", dataDir: "/data/c", peers: undefined });
     await using cluster = await join({
-      env: { QUORATE_ID: "x", QUORATE_DATA_DIR: "/dev/null" },
+      env: { QUORATE_ID: "x", QUORATE_DATA_DIR: "/dev/null", QUORATE_SINGLE_NODE: "true" },
       memory: true,
     });
     expect(cluster.node.id).toBe("x");
@@ -62,10 +62,10 @@ describe("QUORATE_* variables", () => {
     ["QUORATE_DATA_DIR", " "],
     ["QUORATE_BOOTSTRAP", ""],
     ["QUORATE_TLS_CA", ""],
-    ["QUORATE_ALLOWED_HOSTS", "a,"],
+    ["QUORATE_ALLOWED_HOSTS", "a,,b"],
     ["QUORATE_PEER", "a=ws://a:1"],
     ["QUORATE_PORT", "7101"],
-    ["QUORATE_INSECURE", "no"],
+    ["QUORATE_INSECURE", "never"],
     ["QUORATE_PRIORITY", "1.5"],
     ["QUORATE_PEERS", "ws://a:1"],
     ["QUORATE_PEERS", "a=ws://a:1,a=ws://b:1"],

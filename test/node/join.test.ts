@@ -56,7 +56,7 @@ describe("a single node", () => {
 
   it("listens on an ephemeral port and serves only clients with the secret", async () => {
     const secret = "a secret of this test";
-    const cluster = kept(await join({ id: "a", listen: "ws://127.0.0.1:0", secret }));
+    const cluster = kept(await join({ id: "a", memory: true, listen: "ws://127.0.0.1:0", secret }));
     expect(cluster.node.address).toMatch(/^ws:\/\/127\.0\.0\.1:[1-9]\d*$/);
     const endpoints = [cluster.node.address];
     const client = kept(connect({ endpoints, secret }));
@@ -377,7 +377,7 @@ describe("invalid options", () => {
         /memory and dataDir \(\.\/data\) cannot be used together/,
       ],
       [{ id: "d", peers, memory: true }, /include this node \(d\), but lists a, b, c/],
-      [{ id: "a", peers, insecure: true }, /requires dataDir because the cluster has 3 nodes/],
+      [{ id: "a", peers, insecure: true }, /Node a has no data directory/],
       [{ id: "a", peers: { ...peers, b: peers.a }, memory: true }, /a and b the same address/],
       [
         { id: "a", peers: { ...peers, b: "ws://10.0.0.2:0" }, memory: true },

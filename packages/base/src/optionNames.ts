@@ -59,7 +59,8 @@ export function readVariable(
   env: Readonly<Record<string, string | undefined>>,
   name: string,
 ): string | undefined {
-  const value = env[name];
+  // `node --env-file` keeps the byte order mark of a file in the name of its first variable.
+  const value = env[name] ?? env[`\ufeff${name}`];
   if (value === undefined) return value;
   // A configuration library may have converted the text.
   if (!["string", "number", "boolean"].includes(typeof value)) {
@@ -89,7 +90,7 @@ function nearestOf(given: string, names: readonly string[]): string | undefined 
 }
 
 /** Returns the Levenshtein distance. */
-function edits(from: string, to: string): number {
+export function edits(from: string, to: string): number {
   let row = Array.from({ length: to.length + 1 }, (_, at) => at);
   for (const [line, letter] of [...from].entries()) {
     const next = [line + 1];

@@ -10,19 +10,23 @@ import * as v from "valibot";
 import { invalidArgument } from "./errors.ts";
 import { type AcceptedOptions, rejectUnknownOptions } from "./optionNames.ts";
 import { isRecord, propertiesOf, showValue } from "./pure/values.ts";
-
-/** How a value is written in a variable or a flag. */
-export interface TextFormat {
-  readonly expected: string;
-  /** Returns undefined if the text is invalid. */
-  parse(text: string): unknown;
-}
+import {
+  booleanFormat,
+  choiceFormat,
+  integerFormat,
+  listFormat,
+  millisecondsFormat,
+  pathProblem,
+  readText,
+  sizeFormat,
+  type TextFormat,
+} from "./text.ts";
 
 export interface AnySchema<Value = unknown> extends v.GenericSchema<unknown, Value> {
   readonly byDefault?: unknown;
   /** True if the option is present after parsing, because it is required or has a default. */
   readonly isPresent?: true;
-  /** Default: the text itself. */
+  /** Default: the text, without the white space around it. */
   readonly format?: TextFormat | undefined;
   /** The options of a nested set. */
   readonly entries?: Readonly<Record<string, AnySchema>>;
@@ -66,7 +70,6 @@ export interface OptionSet<Options, Defaulted extends keyof Options = never> ext
 }
 
 const anObject = "an object";
-const aCredentialFile = "the path of a file";
 /** Rejects arrays, which valibot's own object schemas accept. */
 const plainObject = v.custom<Record<string, unknown>>(isRecord, anObject);
 
@@ -139,6 +142,15 @@ export function parseValue<Value>(schema: AnySchema<Value>, given: unknown, name
   return result.success ? result.output : reject(result.issues[0], [name], name);
 }
 
+/** Reads the text of the variable, flag or field `name`, and validates it. Throws `INVALID_ARGUMENT`. */
+export function parseText<Value>(schema: AnySchema<Value>, text: string, name: string): Value {
+  return parseValue(
+    schema,
+    schema.format === undefined ? text.trim() : readText(schema.format, text, name),
+    name,
+  );
+}
+
 const firstIssueOnly = { abortEarly: true };
 
 function reject(
@@ -157,7 +169,7 @@ function reject(
     rejectUnknownOptions(input, isTop ? { call, names, hintFor } : { call: `${name} of ${call}`, names });
   }
   if (path.at(-1)?.origin === "key") throw invalidArgument(`${name} is missing. Set it in ${call}`);
-  if (message === aCredentialFile) throw invalidArgument(`${name} must be ${message}`);
+  if (message.startsWith("a path")) throw invalidArgument(`${name} must be ${message}`);
   // A string in place of an object may be a credential, as in `tls: pem`.
   const isHidden = message === anObject && typeof input === "string";
   throw invalidArgument(`${name} must be ${message}, but is ${isHidden ? "a string" : showValue(input)}`);
@@ -177,6 +189,16 @@ export function withDefault<Value>(schema: Schema<Value>, byDefault: NoInfer<Val
  */
 export function setting<Given extends AnySchema>(schema: Given, flag?: string, help = ""): Given {
   return { ...schema, setting: { flag, help } };
+}
+
+/** A setting in milliseconds, whose text may have a unit. */
+export function durationSetting<Given extends AnySchema<number>>(schema: Given): Given {
+  return setting({ ...schema, format: millisecondsFormat });
+}
+
+/** A setting in bytes, whose text may have a unit. */
+export function sizeSetting<Given extends AnySchema<number>>(schema: Given): Given {
+  return setting({ ...schema, format: sizeFormat });
 }
 
 /** Accepts the values for which `isValid` returns true. `expected` completes the phrase "must be". */
@@ -199,19 +221,19 @@ export function dependingOn<Value>(choose: (value: unknown) => AnySchema): Schem
 
 export const text: Schema<string> = v.string("a string");
 
-/** The path of a secret, token, key or certificate. An error omits the value, which may be the credential itself. */
-export const credentialPath: Schema<string> = satisfying(
-  aCredentialFile,
-  (value) => typeof value === "string" && value.trim() !== "",
-);
-
-export const boolean: Schema<boolean> = {
-  ...v.boolean("true or false"),
-  format: {
-    expected: "true, false, 1 or 0",
-    parse: (value) => (/^(true|false|1|0)$/.test(value) ? value === "true" || value === "1" : undefined),
-  },
+export const filePath: Schema<string> = {
+  ...converted(
+    v.custom<string>(
+      (value) => pathProblem(value) === undefined,
+      ({ input }) => String(pathProblem(input)),
+    ),
+    (path) => path.trim(),
+  ),
+  // The rule needs to see the white space.
+  format: { expected: "a path", parse: (path) => path },
 };
+
+export const boolean: Schema<boolean> = { ...v.boolean(booleanFormat.expected), format: booleanFormat };
 
 export const callback: AnySchema<never> = satisfying("a function", (value) => typeof value === "function");
 
@@ -229,7 +251,8 @@ export const abortSignal: Schema<AbortSignal> = satisfying(
 );
 
 export function oneOf<const Choice extends string | number>(choices: readonly Choice[]): Schema<Choice> {
-  return v.picklist(choices, `one of ${choices.join(", ")}`);
+  const format = choiceFormat(choices);
+  return { ...v.picklist(choices, format.expected), format };
 }
 
 function range(min: number, max: number): string {
@@ -245,24 +268,14 @@ export function number(min: number, max: number = Infinity): Schema<number> {
 export function integer(min: number, max: number = Infinity): Schema<number> {
   const isValid = (value: unknown): boolean =>
     Number.isSafeInteger(value) && (value as number) >= min && (value as number) <= max;
-  return {
-    ...satisfying<number>(`an integer ${range(min, max)}`, isValid),
-    format: { expected: "an integer", parse: (value) => (/^\d+$/.test(value) ? Number(value) : undefined) },
-  };
-}
-
-export function commaSeparated(value: string): string[] {
-  return value.split(",").map((item) => item.trim());
+  return { ...satisfying<number>(`an integer ${range(min, max)}`, isValid), format: integerFormat };
 }
 
 export function listOf<Item>(item: Schema<Item>, min = 0, max: number = Infinity): Schema<readonly Item[]> {
   const length = `a list with a length ${range(min, max)}`;
   return {
     ...v.pipe(v.array(item, "a list"), v.minLength(min, length), v.maxLength(max, length)),
-    format: {
-      expected: "a list without empty items",
-      parse: (value) => (commaSeparated(value).includes("") ? undefined : commaSeparated(value)),
-    },
+    format: listFormat,
   };
 }
 

@@ -1,9 +1,23 @@
 /** Parses option values. Each error names the option, the expected format and any value that is not a credential. */
 
 import { accessSync, appendFileSync, constants, readFileSync } from "node:fs";
-import { errorText, readVariable, showValue, unreadableCredential } from "@quorate/base";
+import {
+  choiceFormat,
+  decodeText,
+  durationFormat,
+  errorText,
+  integerFormat,
+  listFormat,
+  readText,
+  readVariable,
+  sizeFormat,
+  type TextFormat,
+  unreadableCredential,
+} from "@quorate/base";
+import { filePath, parseText } from "@quorate/base/options";
 import { maxStartRevision } from "@quorate/protocol";
 import type { CredentialOptions, TlsOptions } from "@quorate/transport";
+import { endpoint, fullAddress } from "@quorate/transport/client";
 import { UsageError } from "./errors.ts";
 import type { OptionName } from "./optionTable.ts";
 import type { ParsedOptions } from "./program.ts";
@@ -13,104 +27,77 @@ export function textOption(options: ParsedOptions, name: OptionName): string | u
   return typeof value === "string" ? value : undefined;
 }
 
+export function formattedOption<Value>(
+  options: ParsedOptions,
+  name: OptionName,
+  format: TextFormat<Value>,
+): Value | undefined {
+  const text = textOption(options, name);
+  return text === undefined ? undefined : readText(format, text, `--${name}`);
+}
+
+function bounded(
+  { parse }: TextFormat<number>,
+  from: number,
+  to: number,
+  expected: string,
+): TextFormat<number> {
+  return { expected, parse: (text) => [parse(text) ?? Number.NaN].find((n) => n >= from && n <= to) };
+}
+
 export function integerOption(
   options: ParsedOptions,
   name: OptionName,
-  bounds: { readonly from: number; readonly to: number },
+  { from, to }: { readonly from: number; readonly to: number },
 ): number | undefined {
-  const text = textOption(options, name);
-  if (text === undefined) return undefined;
-  const value = /^\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
-  if (Number.isSafeInteger(value) && value >= bounds.from && value <= bounds.to) return value;
-  throw new UsageError(`--${name} must be an integer from ${bounds.from} to ${bounds.to}, but is "${text}".`);
+  return formattedOption(options, name, bounded(integerFormat, from, to, `an integer from ${from} to ${to}`));
 }
 
-export function choiceOption<T extends string>(
+export function sizeOption(options: ParsedOptions, name: OptionName): number | undefined {
+  const expected = `a positive number of ${sizeFormat.expected}`;
+  return formattedOption(options, name, bounded(sizeFormat, 1, Number.MAX_SAFE_INTEGER, expected));
+}
+
+export function choiceOption<const Choice extends string | number>(
   options: ParsedOptions,
   name: OptionName,
-  values: readonly T[],
-): T | undefined {
-  const text = textOption(options, name);
-  const found = values.find((value) => value === text);
-  if (text === undefined || found !== undefined) return found;
-  throw new UsageError(`--${name} must be one of ${values.join(", ")}, but is "${text}".`);
+  choices: readonly Choice[],
+): Choice | undefined {
+  return formattedOption(options, name, choiceFormat(choices));
+}
+
+export function listOption(options: ParsedOptions, name: OptionName): string[] | undefined {
+  return formattedOption(options, name, listFormat);
 }
 
 export function minRevisionOption(options: ParsedOptions): number | undefined {
   return integerOption(options, "min-revision", { from: 0, to: maxStartRevision });
 }
 
-const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
-
-/** Parses a duration such as `500ms`, `1.5s` or `1m` into milliseconds. The range is 1 ms to `maxMs`. */
+/** Returns milliseconds, from 1 to `maxMs`. */
 export function durationOption(
   options: ParsedOptions,
   name: OptionName,
   maxMs = 3_600_000,
 ): number | undefined {
-  const text = textOption(options, name);
-  if (text === undefined) return undefined;
-  const match = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/.exec(text);
-  const ms =
-    match === null ? Number.NaN : Math.round(Number(match[1]) * (unitMs[match[2] ?? ""] ?? Number.NaN));
-  if (ms >= 1 && ms <= maxMs) return ms;
   const max = maxMs < 86_400_000 ? `${maxMs / 60_000}m` : `${maxMs / 86_400_000}d`;
-  throw new UsageError(
-    `--${name} must be a time from 1ms to ${max}, such as 500ms, 5s or 1m, but is "${text}".`,
-  );
+  const expected = `a time from 1ms to ${max}, such as 500ms, 5s or 1m30s`;
+  return formattedOption(options, name, bounded(durationFormat, 1, maxMs, expected));
 }
 
-/** Parses an ISO 8601 date and time, or a local time of day. A time of day means its most recent occurrence. */
-export function timeOption(options: ParsedOptions, name: OptionName): number | undefined {
-  const text = textOption(options, name);
-  if (text === undefined) return undefined;
-  const nowMs = Date.now();
-  if (/^([01]?\d|2[0-3])(:[0-5]\d){1,2}$/.test(text)) {
-    const [hours = 0, minutes = 0, seconds = 0] = text.split(":").map(Number);
-    const date = new Date(nowMs);
-    if (date.setHours(hours, minutes, seconds, 0) > nowMs) date.setDate(date.getDate() - 1);
-    return date.setHours(hours, minutes, seconds, 0);
-  }
-  const timeMs = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d/.test(text) ? Date.parse(text) : Number.NaN;
-  if (!Number.isNaN(timeMs)) return timeMs;
-  throw new UsageError(`Invalid --${name} "${text}". Expected a time such as 03:00 or 2030-01-31T03:00Z.`);
-}
-
-/** Validates an address and removes any trailing slash. `source` names the option in errors. */
-export function checkAddress(text: string, source: string): string {
-  let url: URL | undefined;
-  try {
-    url = new URL(text);
-  } catch {
-    url = undefined;
-  }
-  const hasScheme = url?.protocol === "ws:" || url?.protocol === "wss:";
-  const isBare = url?.href === `${url?.origin}/`;
-  // Require an explicit port, so that port 80 is not used by mistake. Look for the port in `text`, because `URL` omits
-  // default ports.
-  if (hasScheme && isBare && /:\d+\/?$/.test(text)) return text.replace(/\/$/, "");
-  throw new UsageError(`${source} must be ws://host:port or wss://host:port, but is ${showValue(text)}.`);
-}
-
-/** Parses comma-separated addresses. */
-export function parseEndpoints(text: string, source: string): readonly string[] {
-  const endpoints = text
-    .split(",")
-    .map((part) => part.trim())
-    .filter((part) => part !== "")
-    .map((part) => checkAddress(part, source));
-  if (endpoints.length === 0) {
-    throw new UsageError(`${source} is empty. Specify at least one ws://host:port address.`);
-  }
-  return endpoints;
+/** Returns the full form of a node's address. A bare `host:port` is secure if `hasTls` is true. */
+export function addressIn(text: string, source: string, hasTls: boolean): string {
+  return fullAddress(parseText(endpoint, text, source), hasTls);
 }
 
 export function readOptionFile(path: string, source: string): string {
+  let bytes: Uint8Array;
   try {
-    return readFileSync(path, "utf8");
+    bytes = readFileSync(path);
   } catch (error) {
     throw new UsageError(`${source}: cannot read ${path} (${errorText(error)}).`);
   }
+  return decodeText(bytes, `${source}: ${path}`);
 }
 
 /** Creates an output file if it is missing, so that a wrong path fails before the work that fills the file. */
@@ -140,8 +127,9 @@ export function credentialFile(
   environment: NodeJS.ProcessEnv,
 ): string | undefined {
   const given = textOption(options, name);
-  const path = given ?? readVariable(environment, fileVariables[name]);
-  return readableCredential(path, given === undefined ? fileVariables[name] : `--${name}`);
+  const source = given === undefined ? fileVariables[name] : `--${name}`;
+  const text = given ?? readVariable(environment, source);
+  return readableCredential(text && parseText(filePath, text, source), source);
 }
 
 /** Returns `path` if it is undefined or readable. `source` names the option in errors. */
@@ -156,7 +144,9 @@ export function readableCredential(path: string | undefined, source: string): st
 
 export function secretOption(options: ParsedOptions, environment: NodeJS.ProcessEnv): CredentialOptions {
   const secretFile = credentialFile(options, "secret-file", environment);
-  return secretFile === undefined ? { secret: readVariable(environment, "QUORATE_SECRET") } : { secretFile };
+  if (secretFile !== undefined) return { secretFile };
+  const secret = readVariable(environment, "QUORATE_SECRET");
+  return secret === undefined ? {} : { secret };
 }
 
 /** Returns undefined if no TLS file is set. */

@@ -2,6 +2,7 @@
 import { isUtf8 } from "node:buffer";
 import { existsSync, readFileSync } from "node:fs";
 import { parseArgs } from "node:util";
+import { pathProblem } from "@quorate/base";
 import { Command, CommanderError } from "commander";
 import { type CommandSpec, flagsOf } from "./commandSpec.ts";
 import { commandTable } from "./commandTable.ts";
@@ -184,9 +185,21 @@ function addCommand(
     if (runsProgram && args.indexOf("--") + 1 !== args.length - command.args.length + own.length) {
       command.error(`Specify only ${own.join(" and ")} before --. Put the command after --.`);
     }
-    const [name = "", ...positionals] = [...group, command.name(), ...command.args];
+    const words = command.args.map((word, at) => {
+      const placeholder = command.registeredArguments[at]?.name() ?? "";
+      return readWord(word, placeholder, placeholder);
+    });
+    const [name = "", ...positionals] = [...group, command.name(), ...words];
     accept({ kind: "command", command: name, positionals, options });
   });
+}
+
+/** Applies the rule for paths to each flag and argument whose placeholder says that it is one. */
+function readWord(word: string, placeholder: string | undefined, source: string): string {
+  if (placeholder !== "FILE" && placeholder !== "DIR") return word;
+  const problem = pathProblem(word);
+  if (problem !== undefined) throw new UsageError(`${source} must be ${problem}.`);
+  return word.trim();
 }
 
 /** Registers the command's options. Returns an empty object, to which each given option is added during parsing. */
@@ -201,7 +214,7 @@ function addOptions(command: Command, flags: Flags, args: readonly string[]): Pa
       if (isOption || text === "") {
         command.error(`--${name} needs a value${value === "FILE" ? ", the path of a file" : ""}.`);
       }
-      given[name] = text ?? true;
+      given[name] = text === undefined ? true : readWord(text, value, `--${name}`);
     });
   }
   return given;

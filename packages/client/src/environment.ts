@@ -1,6 +1,6 @@
 /** Reads options from `QUORATE_*` variables, for `connect()`, `join()` and the CLI. */
-import { invalidArgument, isRecord, readVariable, rejectUnknownOptions, showValue } from "@quorate/base";
-import { type AnyOptionSet, type AnySchema, commaSeparated } from "@quorate/base/options";
+import { edits, invalidArgument, isRecord, readVariable, rejectUnknownOptions } from "@quorate/base";
+import { type AnyOptionSet, type AnySchema, parseText } from "@quorate/base/options";
 import type { ConnectOptions, Environment } from "./api/cluster.ts";
 import { connectOptions } from "./options.ts";
 
@@ -32,13 +32,6 @@ function variableOf(path: string): string {
   return `QUORATE_${name.replace(/\.|(?=[A-Z])/g, "_").toUpperCase()}`;
 }
 
-/** Converts the text of the variable or flag `source`. Throws `INVALID_ARGUMENT` if the text is malformed. */
-export function parseText({ format }: AnySchema, text: string, source: string): unknown {
-  const value = format === undefined ? text : format.parse(text);
-  if (value !== undefined) return value;
-  throw invalidArgument(`${source} must be ${format?.expected}, but is ${showValue(text)}`);
-}
-
 /** Sets an option, or one field of a nested option. A field does not replace `false`, which turns its option off. */
 export function assign(
   options: Record<string, unknown>,
@@ -55,7 +48,7 @@ export function assign(
  */
 export const knownVariables: readonly string[] = `
   ENDPOINTS TOKEN TOKEN_FILE SECRET SECRET_FILE TLS_CERT TLS_KEY TLS_CA
-  ID PEERS SEEDS BOOTSTRAP LEARNER LISTEN ADVERTISE DATA_DIR DIRECTORY_WAIT_MS ISOLATION INSECURE
+  ID PEERS SEEDS SINGLE_NODE BOOTSTRAP LEARNER LISTEN ADVERTISE DATA_DIR DIRECTORY_WAIT_MS ISOLATION INSECURE
   ALLOWED_HOSTS UI ETCD_LISTEN ETCD_ADVERTISE HEARTBEAT_MS ELECTION_TIMEOUT_MS PRIORITY MIN_REVISION
   SMALL_REVISIONS AUTOPILOT AUTOPILOT_DEAD_AFTER_MS AUTOPILOT_REPLACE_AFTER_MS AUTOPILOT_STABLE_AFTER_MS
   AUTOPILOT_MAX_SPARES AUTOPILOT_BOOTSTRAP_DELAY_MS SNAPSHOTS_EVERY_ENTRIES SNAPSHOTS_EVERY_BYTES
@@ -75,18 +68,27 @@ const serviceLink =
 /** Variables of tests, of build scripts, and of Docker's link to a container named `quorate`. */
 const foreignName = /^QUORATE_(TEST_|ENV_|NAME$|VERSION$)/;
 
-/** Throws `INVALID_ARGUMENT` if a `QUORATE_*` variable is unknown, because a misspelt setting would have no effect. */
+/** Returns the `QUORATE_*` name that `name` is, or nearly is: in another case, with stray characters, or with a typo. */
+function meantName(name: string): string | undefined {
+  const [, head = "", rest = ""] =
+    /^[\W_]*(?:EXPORT\s+)?([A-Z]{6,8})[\W_](.*)/s.exec(name.toUpperCase()) ?? [];
+  const isNear = edits(head, "QUORATE") <= 1 || [...head].sort().join("") === "AEOQRTU";
+  return isNear ? `QUORATE_${rest.trim().replace(/\W/g, "_")}` : undefined;
+}
+
+/** Throws `INVALID_ARGUMENT` for a name that is nearly a variable of Quorate, because its value would have no effect. */
 function checkVariableNames(env: Environment): void {
-  const checked = Object.entries(env).filter(
-    ([name, value]) =>
-      name.startsWith("QUORATE_") &&
-      !foreignName.test(name) &&
-      !serviceLink.test(`${name}=${typeof value === "string" ? value : ""}`),
-  );
-  rejectUnknownOptions(Object.fromEntries(checked), {
-    call: "the environment",
-    names: Object.fromEntries(knownVariables.map((name) => [name, true])),
-  });
+  const names = Object.fromEntries(knownVariables.map((name) => [name, true]));
+  for (const [name, value] of Object.entries(env)) {
+    const meant = value === undefined ? undefined : meantName(name);
+    if (meant === undefined || foreignName.test(meant)) continue;
+    if (serviceLink.test(`${meant}=${typeof value === "string" ? value : ""}`)) continue;
+    const known = Object.hasOwn(names, meant);
+    if (known && (env[meant] !== undefined || name === `\ufeff${meant}`)) continue;
+    const hintFor = (): string | undefined => (known ? `rename it to ${meant}` : undefined);
+    const shown = /^\w+$/.test(name) ? name : JSON.stringify(name);
+    rejectUnknownOptions({ [shown]: value }, { call: "the environment", names, hintFor });
+  }
 }
 
 /** In order of precedence. A token comes first, because it usually allows less than the peer secret. */
@@ -103,30 +105,19 @@ export function readSettings(
   settings: readonly Setting[],
   env: Environment,
   given: Readonly<Record<string, unknown>>,
+  expand: (text: string, setting: Setting) => string = (text) => text,
 ): Record<string, unknown> {
   if (!isRecord(env)) throw invalidArgument("env must be an object, such as process.env");
   checkVariableNames(env);
   const options: Record<string, unknown> = {};
-  for (const { path, schema, variable } of settings) {
+  for (const setting of settings) {
+    const { path, schema, variable } = setting;
     const rivals = alternatives.find((names) => names.includes(path[0])) ?? [path[0]];
     const text = rivals.some((each) => given[each] !== undefined) ? undefined : readVariable(env, variable);
-    if (text !== undefined) assign(options, path, parseText(schema, text, variable));
+    if (text !== undefined) assign(options, path, parseText(schema, expand(text, setting), variable));
   }
   for (const name of credentials.filter((each) => each in options).slice(1)) delete options[name];
   return options;
-}
-
-/** Parses the addresses in the variable or flag `source`. A bare `host:port` uses `wss://` if `hasTls` is true. */
-export function endpointsIn(text: string, source: string, hasTls: boolean): readonly string[] {
-  const endpoints = commaSeparated(String(text))
-    .filter((each) => each !== "")
-    .map((each) => (each.includes("://") ? each : `${hasTls ? "wss" : "ws"}://${each}`).replace(/\/$/, ""));
-  // Require a port, so that port 80 is not used by mistake.
-  const isValid = (each: string): boolean => /^wss?:\/\/[^\s/?#@]+:\d+$/.test(each) && URL.canParse(each);
-  if (endpoints.length > 0 && endpoints.every(isValid)) return endpoints;
-  throw invalidArgument(
-    `${source} must be ws://host:port, wss://host:port or host:port, separated by commas, but is ${showValue(text)}`,
-  );
 }
 
 /** Adds the options of a client that `given` omits and `env` sets. Throws `INVALID_ARGUMENT`. */
@@ -137,9 +128,5 @@ export function withClientVariables(
   // A client certificate is a credential too, so a variable must not make the client act as someone else.
   const hasCertificate = (given.tls?.cert ?? given.tls?.certFile) !== undefined;
   const taken = hasCertificate ? { ...given, token: "" } : given;
-  const { endpoints, ...read } = readSettings(listSettings(connectOptions), env, taken);
-  const options = { ...given, ...read };
-  if (endpoints === undefined) return options;
-  const hasTls = options.tls !== undefined;
-  return { ...options, endpoints: endpointsIn(endpoints as string, "QUORATE_ENDPOINTS", hasTls) };
+  return { ...given, ...readSettings(listSettings(connectOptions), env, taken) };
 }

@@ -25,7 +25,7 @@ export async function withClaim(
 ): Promise<NodeCluster> {
   const claims = processWide("claims", () => new Set<Claim>());
   const directory = dataDir && resolve(dataDir);
-  const address = listen && !/:0\/?$/.test(listen) ? listen : undefined;
+  const address = listen && !listen.endsWith(":0") ? listen : undefined;
   for (const other of claims) {
     if (directory && other.directory && realPath(directory) === realPath(other.directory)) {
       throw new QuorateError("IN_USE", `This process already has ${directory} open. ${advice}`);

@@ -1,6 +1,7 @@
 /** Reads the options of `join()` and `quorate node` from `QUORATE_*` variables. */
-import { invalidArgument, isRecord } from "@quorate/base";
+import { invalidArgument, isRecord, readVariable } from "@quorate/base";
 import { type Environment, listSettings, readSettings, type Setting } from "@quorate/client/internal";
+import { rejectUndefinedSecret } from "@quorate/transport/links";
 import { type JoinOptions, joinOptions } from "./options.ts";
 
 export { joinOptions };
@@ -21,14 +22,11 @@ export function optionsFromEnvironment(
   env: Environment,
   given: Readonly<Record<string, unknown>>,
 ): Partial<JoinOptions> {
-  const options = readSettings(settings, env, given);
-  for (const group of [options, (options.etcd ?? {}) as typeof options]) {
-    for (const name of ["dataDir", "listen", "advertise"]) {
-      const value = group[name];
-      if (typeof value === "string") group[name] = value.replaceAll("{id}", String(given.id ?? options.id));
-    }
-  }
-  return options;
+  const withId = (text: string, { path }: Setting): string =>
+    /^(dataDir|listen|advertise)$/.test(path.at(-1) ?? "")
+      ? text.replaceAll("{id}", String(given.id ?? readVariable(env, "QUORATE_ID")?.trim()))
+      : text;
+  return readSettings(settings, env, given, withId);
 }
 
 /** Replaces the `env` option with options read from the variables in `env`. */
@@ -42,17 +40,19 @@ export function withEnvironment(options: JoinOptions | EnvironmentOptions): Part
 
 /**
  * A node without peers or a directory is a cluster of its own that forgets its data. That suits a test, so it is the
- * default, unless the call or the process shows that something else was meant. `options` includes the variables.
+ * default, unless the call or the process shows that something else was meant. `options` includes the variables, and
+ * keeps the properties that are undefined.
  */
 export function rejectLostSettings(
-  given: JoinOptions | EnvironmentOptions,
   options: JoinOptions,
+  readsVariables: boolean,
   variables: Environment,
 ): void {
-  const { id, dataDir, memory, peers, seeds } = options;
+  const { id, dataDir, memory, peers, seeds, listen, etcd } = options;
+  rejectUndefinedSecret(options);
   if (memory) return;
-  const readsVariables = "env" in given && given.env !== undefined;
-  if (dataDir === undefined && (readsVariables || "dataDir" in given || memory === false)) {
+  const listens = (listen ?? peers ?? etcd) !== undefined;
+  if (dataDir === undefined && (listens || readsVariables || "dataDir" in options || memory === false)) {
     const remedy = readsVariables ? "Set QUORATE_DATA_DIR or dataDir" : "Set dataDir";
     throw invalidArgument(
       `Node ${id} has no data directory, so it would lose its data when it stops. ${remedy}. In tests, set memory: true`,
@@ -67,4 +67,18 @@ export function rejectLostSettings(
       `${name} is set, but join() reads variables only from its env option. Pass env: process.env. In tests, set memory: true`,
     );
   }
+}
+
+/** Returns the refusal to create a cluster, if the call shows that `peers` or `seeds` was meant to have a value. */
+export function missingPeers(options: JoinOptions, readsVariables: boolean): string | undefined {
+  if ((options.peers ?? options.seeds) !== undefined || options.singleNode) return undefined;
+  const name = ["peers", "seeds"].find((each) => each in options);
+  const consequence = `so node ${options.id} would create a cluster of its own, which grants its own locks`;
+  if (readsVariables) {
+    return `Neither QUORATE_PEERS nor QUORATE_SEEDS is set, ${consequence}. Set one. If there is only one node, set QUORATE_SINGLE_NODE=true`;
+  }
+  return (
+    name &&
+    `${name} is undefined, ${consequence}. Give it a value. If there is only one node, set singleNode: true`
+  );
 }

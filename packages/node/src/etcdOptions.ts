@@ -1,7 +1,7 @@
-import { invalidArgument, showValue } from "@quorate/base";
-import { type OptionSet, optionSet, required, setting, text } from "@quorate/base/options";
+import { invalidArgument } from "@quorate/base";
+import { type OptionSet, optionSet, required, satisfying, setting } from "@quorate/base/options";
 import type { CredentialOptions } from "@quorate/transport";
-import { type Address, isLoopback, parseAddress } from "@quorate/transport/links";
+import { type Address, isLoopback, readAddress } from "@quorate/transport/links";
 
 /** The port for etcd clients. It uses the node's `tls` option and the cluster's users and roles. */
 export interface EtcdOptions {
@@ -23,14 +23,19 @@ export interface EtcdSettings {
   readonly advertise: Address | undefined;
 }
 
+const url = satisfying<string>(
+  "a URL such as http://127.0.0.1:2379",
+  (text) => readAddress(text, false, "http") !== undefined,
+);
+
 export const etcdOptions: OptionSet<EtcdOptions> = optionSet({
   listen: setting(
-    required(text),
+    required(url),
     "--etcd-listen URL",
     "serve the etcd API at this URL, such as http://127.0.0.1:2379",
   ),
   advertise: setting(
-    text,
+    url,
     "--etcd-advertise URL",
     "URL at which etcd clients reach this node (default: --etcd-listen)",
   ),
@@ -45,8 +50,8 @@ export function resolveEtcd(
   options: EtcdOptions,
   { tls, secret, secretFile, insecure }: CredentialOptions & { readonly insecure?: boolean },
 ): EtcdSettings {
-  const listen = parseUrl("listen", options.listen);
-  const advertise = options.advertise === undefined ? undefined : parseUrl("advertise", options.advertise);
+  const listen = readAddress(options.listen, tls !== undefined, "http") as Address;
+  const advertise = readAddress(options.advertise, tls !== undefined, "http");
   if (advertise !== undefined && (isWildcard(advertise) || advertise.port === 0)) {
     throw invalidArgument(`etcd.advertise (${options.advertise}) must not use a wildcard address or port 0`);
   }
@@ -61,14 +66,4 @@ export function resolveEtcd(
     `${options.listen} can be reached from other machines, which could read and change the data. ` +
       "Use mutual TLS (an https:// URL and tls.ca), set a peer secret to require tokens, or set the insecure option",
   );
-}
-
-function parseUrl(name: string, url: string): Address {
-  try {
-    return parseAddress(url.startsWith("http") ? url.replace("http", "ws") : "");
-  } catch {
-    throw invalidArgument(
-      `etcd.${name} must be a URL such as http://127.0.0.1:2379, but is ${showValue(url)}`,
-    );
-  }
 }

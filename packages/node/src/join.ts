@@ -1,9 +1,10 @@
 import { resolve } from "node:path";
 import { guardLogger, isUrl, type Logger, QuorateError, systemClock, systemRandom } from "@quorate/base";
 import { holdProcess, processHolder, processLifeline } from "@quorate/client/internal";
+import { withFullAddresses } from "@quorate/transport/links";
 import type { NodeCluster } from "./assembleNode.ts";
 import { withClaim } from "./claims.ts";
-import { type EnvironmentOptions, rejectLostSettings, withEnvironment } from "./environment.ts";
+import { type EnvironmentOptions, missingPeers, rejectLostSettings, withEnvironment } from "./environment.ts";
 import { runIsolated } from "./isolation/host.ts";
 import { isDedicatedProcess } from "./isolation/tuning.ts";
 import { createLifelineFile, deleteLifelineFile } from "./lifelineFiles.ts";
@@ -24,9 +25,12 @@ export async function join(given: JoinOptions | EnvironmentOptions): Promise<Nod
       "A node cannot run on Bun. Run it on Node.js, and use connect() on Bun.",
     );
   }
-  const options = withCloneableMachines(checkNodeOptions("join", withEnvironment(given)) as JoinSettings);
+  const merged = withEnvironment(given) as JoinOptions;
+  const checked = withCloneableMachines(withFullAddresses(checkNodeOptions("join", merged)) as JoinSettings);
+  const readsVariables = merged !== given;
+  const options = { ...checked, missingPeers: missingPeers(merged, readsVariables) };
   const resolved = resolveJoinOptions(options);
-  rejectLostSettings(given, options, process.env);
+  rejectLostSettings(merged, readsVariables, process.env);
   // A custom network has its own addresses.
   const address = options.network === undefined ? resolved.node.listen : undefined;
   const { dataDir } = resolved;

@@ -5,13 +5,13 @@
  * `setting`, and its row in the reference from its docstring. Add the variable to `knownVariables` too.
  */
 
-import { invalidArgument, type Logger } from "@quorate/base";
+import { invalidArgument, type Logger, listFormat, type TextFormat } from "@quorate/base";
 import {
   abortSignal,
   boolean,
-  commaSeparated,
-  credentialPath,
   dependingOn,
+  durationSetting,
+  filePath,
   integer,
   listOf,
   type OptionSet,
@@ -22,7 +22,6 @@ import {
   required,
   satisfying,
   setting,
-  type TextFormat,
   unchecked,
   withDefault,
 } from "@quorate/base/options";
@@ -31,7 +30,6 @@ import {
   checkOptionsIn,
   clientOptions,
   clientSettings,
-  endpoint,
   type OptionsByCall,
   type PortOptions,
   portOptions,
@@ -47,7 +45,8 @@ import type { CredentialOptions, TlsOptions } from "@quorate/transport";
 import {
   allowedHosts,
   checkListenAddress,
-  formatAddress,
+  endpoint,
+  listenAddress,
   parseAddress,
   tlsOptions,
 } from "@quorate/transport/links";
@@ -75,8 +74,8 @@ export interface JoinOptions extends CredentialOptions, TuningOptions {
   /**
    * Maps each node id to the node's address, for up to 64 nodes. Use the same list on every node. A node without data
    * joins the cluster of the listed nodes. If no cluster exists, the listed nodes bootstrap a new cluster as soon as
-   * all of them are running. A node that is not listed requires `listen` and never bootstraps. If this option is
-   * omitted, the node forms a single-node cluster.
+   * all of them are running. A node that is not listed requires `listen` and never bootstraps. Without this option,
+   * `seeds` and `env`, the node forms a single-node cluster.
    */
   readonly peers?: Readonly<Record<string, string>>;
   /**
@@ -85,6 +84,11 @@ export interface JoinOptions extends CredentialOptions, TuningOptions {
    * the node has joined.
    */
   readonly seeds?: readonly string[];
+  /**
+   * Declares that the node is a cluster of its own, as in development. With `env`, a new node requires this option,
+   * `peers` or `seeds`, so that a lost variable cannot give each replica its own cluster.
+   */
+  readonly singleNode?: boolean | undefined;
   /**
    * If false, a node without data waits for an existing cluster, and never takes part in creating one. Set this in
    * production after the first start, so that lost disks or a wrong `dataDir` cannot lead to a second cluster. Default
@@ -110,8 +114,8 @@ export interface JoinOptions extends CredentialOptions, TuningOptions {
    */
   readonly autopilot?: boolean | AutopilotOptions | undefined;
   /**
-   * The directory for the log and snapshots. If this option and `env` are omitted, a single-node cluster runs in
-   * memory. An explicit `undefined` requires `memory`.
+   * The directory for the log and snapshots. A node that listens or has `env` requires this option or `memory`. Any
+   * other node runs in memory without it.
    */
   readonly dataDir?: string;
   /**
@@ -199,26 +203,15 @@ export interface CloseOptions extends StopOptions {
 /** The maximum number of nodes that a bootstrap message can list. */
 const maxPeers = 64;
 
-const address = satisfying<string>("an address such as ws://10.0.0.1:7101", (value) => {
-  try {
-    return parseAddress(value as string) !== undefined;
-  } catch {
-    return false;
-  }
-});
 const nodeId = satisfying<string>(
   "1 to 63 letters, digits, - and _, starting with a letter or digit",
   (value) => typeof value === "string" && isNodeId(value),
 );
-const path = satisfying<string>(
-  "a path",
-  (value) => typeof value === "string" && value.trim() !== "" && !value.includes("\0"),
-);
 
 const peersFormat: TextFormat = {
-  expected: "a list such as a=ws://host:port,b=ws://host:port with distinct ids",
+  expected: "a list such as a=host:port,b=host:port with distinct ids",
   parse(value) {
-    const pairs = commaSeparated(value).map((item) => item.split(/\s*=\s*/));
+    const pairs = listFormat.parse(value)?.map((item) => item.split(/\s*=\s*/)) ?? [[]];
     const peers: object = Object.fromEntries(pairs);
     return pairs.every((pair) => pair.length === 2) && Object.keys(peers).length === pairs.length
       ? peers
@@ -232,14 +225,10 @@ const autopilot = dependingOn<boolean | AutopilotOptions>((value) =>
 );
 const tls = optionSet<TlsOptions>({
   ...tlsOptions.entries,
-  certFile: setting(credentialPath, "--tls-cert FILE", "certificate to present (default: QUORATE_TLS_CERT)"),
-  keyFile: setting(
-    credentialPath,
-    "--tls-key FILE",
-    "private key of the certificate (default: QUORATE_TLS_KEY)",
-  ),
+  certFile: setting(filePath, "--tls-cert FILE", "certificate to present (default: QUORATE_TLS_CERT)"),
+  keyFile: setting(filePath, "--tls-key FILE", "private key of the certificate (default: QUORATE_TLS_KEY)"),
   caFile: setting(
-    credentialPath,
+    filePath,
     "--tls-ca FILE",
     "CA of node and client certificates; turns on mutual TLS (default: QUORATE_TLS_CA)",
   ),
@@ -248,13 +237,17 @@ const tls = optionSet<TlsOptions>({
 type Defaulted = "bootstrap" | "autopilot" | "directoryWaitMs" | keyof TuningOptions;
 
 /** The options of `join()` with their defaults. They are plain data if the given options are. */
-export type JoinSettings = Parsed<JoinOptions & PortOptions, Defaulted> & TuningSettings;
+export type JoinSettings = Parsed<JoinOptions & PortOptions, Defaulted> &
+  TuningSettings & {
+    /** Says which setting is missing, if the node may only continue the cluster in its directory. */
+    readonly missingPeers?: string | undefined;
+  };
 
 export const joinOptions: OptionSet<JoinOptions & PortOptions & { readonly env?: unknown }, Defaulted> =
   optionSet({
     id: setting(required(nodeId), "--id ID", "node ID"),
     peers: setting(
-      { ...recordOf(address), format: peersFormat },
+      { ...recordOf(listenAddress), format: peersFormat },
       "--peers LIST",
       "nodes to bootstrap with or to join: a=ws://host:port,b=...",
     ),
@@ -263,6 +256,7 @@ export const joinOptions: OptionSet<JoinOptions & PortOptions & { readonly env?:
       "--seeds ADDRESSES",
       "join a running cluster through these members",
     ),
+    singleNode: setting(boolean),
     bootstrap: setting(
       withDefault(boolean, true),
       "--no-bootstrap",
@@ -270,12 +264,12 @@ export const joinOptions: OptionSet<JoinOptions & PortOptions & { readonly env?:
     ),
     learner: setting(boolean, "--learner", "join as a non-voting member"),
     listen: setting(
-      address,
+      listenAddress,
       "--listen ADDRESS",
       "ws://host:port or wss://host:port that the node listens on",
     ),
     advertise: setting(
-      address,
+      listenAddress,
       "--advertise ADDRESS",
       "address that other nodes connect to (default: from --peers, or --listen)",
     ),
@@ -284,14 +278,14 @@ export const joinOptions: OptionSet<JoinOptions & PortOptions & { readonly env?:
       "--no-autopilot",
       "turn autopilot off",
     ),
-    dataDir: setting(path, "--data-dir DIR", "data directory"),
-    directoryWaitMs: setting(withDefault(integer(0), 10_000)),
+    dataDir: setting(filePath, "--data-dir DIR", "data directory"),
+    directoryWaitMs: durationSetting(withDefault(integer(0), 10_000)),
     env: unchecked,
     memory: boolean,
     isolation: setting(oneOf(["worker", "process", "inline"])),
     secret: setting(unchecked),
     secretFile: setting(
-      credentialPath,
+      filePath,
       "--secret-file FILE",
       "peer secrets, one per line (default: QUORATE_SECRET_FILE, or use QUORATE_SECRET)",
     ),
@@ -355,7 +349,7 @@ export interface ResolvedJoin {
   readonly dataDir: string | undefined;
 }
 
-/** Rejects contradictory options, and derives the defaults that depend on other options. */
+/** Rejects contradictory options, and derives the defaults that depend on other options. Addresses must be full. */
 export function resolveJoinOptions(options: JoinSettings): ResolvedJoin {
   const { id, dataDir, memory } = options;
   const peers = resolvePeers(options);
@@ -363,14 +357,12 @@ export function resolveJoinOptions(options: JoinSettings): ResolvedJoin {
   if (memory && dataDir !== undefined) {
     throw invalidArgument(`memory and dataDir (${dataDir}) cannot be used together`);
   }
-  if (!isSingleNode && !memory && dataDir === undefined) {
-    throw invalidArgument(
-      `Node ${id} requires dataDir because the cluster has ${Object.keys(peers ?? {}).length} nodes. ` +
-        "In tests, set memory: true instead",
-    );
-  }
   const raft = resolveTuning(options);
   const seeds = resolveSeeds(options);
+  const hasPeers = !isSingleNode || seeds !== undefined;
+  if (options.singleNode && hasPeers) {
+    throw invalidArgument("singleNode (QUORATE_SINGLE_NODE) cannot be used with other peers or with seeds");
+  }
   const listen = resolveListen(id, options, peers);
   const isListed = peers !== undefined && Object.hasOwn(peers, id);
   const advertise = resolveAdvertise(
@@ -401,7 +393,6 @@ export function resolveJoinOptions(options: JoinSettings): ResolvedJoin {
     ...(options.allowedHosts ?? []),
     ...advertised.map((address) => parseAddress(address).host),
   ];
-  const hasPeers = !isSingleNode || seeds !== undefined;
   const isolation = resolveIsolation(options, hasPeers);
   const etcd = options.etcd === undefined ? undefined : resolveEtcd(options.etcd, options);
   return Object.freeze({
@@ -450,26 +441,27 @@ function resolvePeers({
   if (names.length > limit) {
     throw invalidArgument(`peers lists ${names.length} nodes, but the limit is ${limit}`);
   }
-  const peers: Record<string, string> = {};
   for (const [name, address] of Object.entries(given)) {
     if (!isNodeId(name)) throw invalidArgument(`peers contains the invalid node id ${JSON.stringify(name)}`);
-    const parsed = parseAddress(address);
-    if (parsed.port === 0 && names.length > 1) {
+    if (parseAddress(address).port === 0 && names.length > 1) {
       throw invalidArgument(
         `The address of node ${name} in peers (${address}) cannot use port 0, because other nodes must know the port`,
       );
     }
-    const duplicate = Object.entries(peers).find(([, other]) => other === formatAddress(parsed));
-    if (duplicate !== undefined) {
-      throw invalidArgument(`peers gives nodes ${duplicate[0]} and ${name} the same address, ${address}`);
-    }
-    peers[name] = formatAddress(parsed);
+    const owner = ownerOf(address, given);
+    if (owner !== name)
+      throw invalidArgument(`peers gives nodes ${owner} and ${name} the same address, ${address}`);
   }
-  return Object.freeze(peers);
+  return Object.freeze(given);
+}
+
+/** Returns the first node that has `address`. Host names ignore case. */
+function ownerOf(address: string, peers: Readonly<Record<string, string>>): string | undefined {
+  return Object.keys(peers).find((name) => peers[name]?.toLowerCase() === address.toLowerCase());
 }
 
 function resolveSeeds(options: JoinOptions): NodeOptions["seeds"] {
-  const { id, seeds, learner, peers, listen, dataDir, memory } = options;
+  const { id, seeds, learner, peers, listen } = options;
   if (seeds === undefined) {
     if (learner) {
       throw invalidArgument("learner requires seeds, because a learner can only join a running cluster");
@@ -489,9 +481,6 @@ function resolveSeeds(options: JoinOptions): NodeOptions["seeds"] {
       `listen (${listen}) cannot use port 0 with seeds, because a member must keep its port across restarts`,
     );
   }
-  if (dataDir === undefined && memory !== true) {
-    throw invalidArgument(`Node ${id} requires dataDir to join a cluster`);
-  }
   const { endpoints } = resolveClientOptions({ endpoints: seeds });
   return Object.freeze({ endpoints, votes: learner !== true });
 }
@@ -504,14 +493,13 @@ function resolveAdvertise(
 ): string | undefined {
   if (advertise === undefined && !onlyJoins) return undefined;
   if (listen === undefined) throw invalidArgument("advertise requires listen");
-  const address = formatAddress(parseAddress(advertise ?? listen));
+  const address = advertise ?? listen;
   if (/^wss?:\/\/(0\.0\.0\.0|\[::\]):|:0$/.test(address)) {
     throw invalidArgument(
       `Other members cannot connect to ${address}. Set advertise to an address that they can reach`,
     );
   }
-  const [owner = id] =
-    Object.entries(peers).find(([, other]) => formatAddress(parseAddress(other)) === address) ?? [];
+  const owner = ownerOf(address, peers) ?? id;
   if (owner !== id) {
     throw invalidArgument(
       `Node ${id} cannot use ${address}, because peers gives that address to node ${owner}`,

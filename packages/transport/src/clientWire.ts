@@ -36,6 +36,8 @@ import { formatVersions, type Negotiated, negotiate, readCount, type VersionRang
 import { pack, unpack, unpackBatches } from "./codec/msgpack.ts";
 import { frameTargetBytes } from "./limits.ts";
 
+export { endpoint, fullAddress } from "./network/address.ts";
+
 /** Estimated size of a request or response, excluding keys, values and messages. */
 const overheadBytes = 64;
 

@@ -1,7 +1,7 @@
 import { resolve } from "node:path";
 import { UsageError } from "../errors.ts";
-import { chooseLogLevel } from "../node/logger.ts";
-import { integerOption, minRevisionOption, textOption } from "../optionValues.ts";
+import { logLevels } from "../node/logger.ts";
+import { choiceOption, integerOption, minRevisionOption, textOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 import type { NodeSpec } from "./nodeProcess.ts";
 
@@ -38,21 +38,14 @@ export function clusterOptions(given: ParsedOptions): ClusterOptions {
     throw new UsageError("--ephemeral cannot be used with --data-dir.");
   }
   return Object.freeze({
-    nodes: nodeCount(given),
+    nodes: choiceOption(given, "nodes", [1, 3, 5]),
     basePort: integerOption(given, "base-port", { from: 1, to: 65_535 - 4 }) ?? defaultBasePort,
     etcdBasePort: integerOption(given, "etcd-base-port", { from: 1, to: 65_535 - 4 }),
     dataDir: given.ephemeral ? undefined : resolve(dataDir ?? defaultDataDir),
     minRevision: minRevisionOption(given),
     json: given.json === true,
-    logLevel: chooseLogLevel(textOption(given, "log-level") ?? "warn"),
+    logLevel: choiceOption(given, "log-level", logLevels) ?? "warn",
   });
-}
-
-function nodeCount(given: ParsedOptions): NodeCount | undefined {
-  const text = textOption(given, "nodes");
-  if (text === undefined) return undefined;
-  if (text === "1" || text === "3" || text === "5") return Number(text) as NodeCount;
-  throw new UsageError(`--nodes must be 1, 3 or 5, but is "${text}".`);
 }
 
 /** Builds the command line of each node. */

@@ -10,7 +10,7 @@ import type {
 import { type ClientCluster, listAlarms } from "@quorate/client/internal";
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
 import type { OptionName } from "../optionTable.ts";
-import { checkAddress, integerOption, textOption } from "../optionValues.ts";
+import { addressIn, integerOption, sizeOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 import { escapeControls, textTable } from "../textTable.ts";
 import { connectionOptions, withCluster } from "./connection.ts";
@@ -179,17 +179,17 @@ function actionOf(positionals: readonly string[], given: ParsedOptions): Action 
     if (!/^\d{1,3}$/.test(id)) throw new UsageError(`N must be a number of voters, but is "${id}".`);
     return (cluster) => cluster.members.setTargetVoters(Number(id), options);
   }
-  const address = checkAddress(endpoint, "ENDPOINT");
+  const address = addressIn(
+    endpoint,
+    "ENDPOINT",
+    connectionOptions(given).endpoints[0]?.startsWith("wss:") === true,
+  );
   return (cluster) => cluster.members.move(id, address, options);
 }
 
 function changeOptions(given: ParsedOptions): MemberChangeOptions {
-  const text = textOption(given, "if-index");
-  if (text === undefined) return {};
-  if (!/^\d{1,15}$/.test(text)) {
-    throw new UsageError(`--if-index must be the index shown by quorate member list, but is "${text}".`);
-  }
-  return { ifIndex: Number(text) };
+  const ifIndex = integerOption(given, "if-index", { from: 0, to: Number.MAX_SAFE_INTEGER });
+  return ifIndex === undefined ? {} : { ifIndex };
 }
 
 function memberLines({ clusterId, index, members, targetVoters }: MemberList): readonly string[] {
@@ -243,7 +243,9 @@ const limitOptions: readonly (readonly [OptionName, keyof StoreLimits])[] = [
 export async function runLimits(options: ParsedOptions): Promise<number> {
   const wanted: { -readonly [Name in keyof StoreLimits]?: number } = {};
   for (const [option, name] of limitOptions) {
-    const value = integerOption(options, option, { from: 1, to: Number.MAX_SAFE_INTEGER });
+    const value = name.endsWith("Bytes")
+      ? sizeOption(options, option)
+      : integerOption(options, option, { from: 1, to: Number.MAX_SAFE_INTEGER });
     if (value !== undefined) wanted[name] = value;
   }
   const limits = await withCluster(connectionOptions(options), (cluster) => cluster.setLimits(wanted));

@@ -3,11 +3,18 @@
  * writes. A write that gets no response is therefore not retried, and its outcome is reported as unknown.
  */
 
-import { type ClientCluster, endpointsIn, withClientVariables } from "@quorate/client/internal";
+import { type ClientCluster, withClientVariables } from "@quorate/client/internal";
 import type { CredentialOptions, TokenOptions } from "@quorate/transport";
 import { quorateError } from "../errors.ts";
 import { type InheritedLease, inheritedLeases } from "../lease/inherited.ts";
-import { credentialFile, durationOption, textOption, tlsOption } from "../optionValues.ts";
+import {
+  addressIn,
+  credentialFile,
+  durationOption,
+  listOption,
+  textOption,
+  tlsOption,
+} from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 
 /** The endpoints that `quorate cluster` listens on by default. */
@@ -32,13 +39,14 @@ export function connectionOptions(
 ): ConnectionOptions {
   // Unlike the `tls` option of `connect()`, each TLS flag replaces only its own variable.
   const tls = tlsOption(options, environment);
-  const listed = textOption(options, "endpoints");
-  const { endpoints = localEndpoints, ...credentials } = withClientVariables(environment, {
-    ...(listed !== undefined && { endpoints: endpointsIn(listed, "--endpoints", tls !== undefined) }),
+  const listed = listOption(options, "endpoints");
+  const { endpoints: given = localEndpoints, ...credentials } = withClientVariables(environment, {
+    ...(listed && { endpoints: listed }),
     secretFile: credentialFile(options, "secret-file", {}),
     tokenFile: credentialFile(options, "token-file", {}),
     tls: tls && { certFile: textOption(options, "tls-cert") },
   });
+  const endpoints = given.map((each) => addressIn(each, "--endpoints", tls !== undefined));
   const timeoutMs = durationOption(options, "timeout") ?? 5_000;
   const leases = options["no-fence"] ? [] : inheritedLeases();
   return Object.freeze({ leases, endpoints, timeoutMs, credentials: { ...credentials, tls } });

@@ -1,15 +1,16 @@
 import { showTime } from "@quorate/base";
 import type { Cluster, LeaseCandidate, LeaseGrant, LeaseInfo, SessionInfo } from "@quorate/client";
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
-import { durationOption, integerOption, limitOption, textOption, timeOption } from "../optionValues.ts";
+import { durationOption, formattedOption, integerOption, limitOption, textOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 import { noteLimit, textTable } from "../textTable.ts";
+import { pastTimeFormat } from "../times.ts";
 import { connectionOptions, withCluster } from "./connection.ts";
 import { withBase64 } from "./values.ts";
 
 export async function runLease(positionals: readonly string[], options: ParsedOptions): Promise<number> {
   const [action, name = ""] = positionals;
-  const atMs = timeOption(options, "at");
+  const atMs = formattedOption(options, "at", pastTimeFormat);
   return withCluster(connectionOptions(options), (cluster) => {
     if (action === "request-handover") return requestHandover(cluster, name);
     if (atMs !== undefined) return showHoldersAt(cluster, name, atMs, options);

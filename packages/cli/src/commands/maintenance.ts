@@ -7,7 +7,7 @@ import { isNodeId } from "@quorate/raft";
 import type { Report } from "@quorate/storage";
 import { exitCodes, UsageError } from "../errors.ts";
 import type { OptionName } from "../optionTable.ts";
-import { checkAddress, minRevisionOption, textOption } from "../optionValues.ts";
+import { addressIn, minRevisionOption, textOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 import { progressPrinter } from "../progress.ts";
 import { connectionOptions, withCluster } from "./connection.ts";
@@ -67,7 +67,7 @@ async function restore(file: string, given: ParsedOptions): Promise<number> {
   const usage = "restore FILE --data-dir DIR --id ID --listen ADDRESS";
   const dataDir = requiredOption(given, "data-dir", usage);
   const nodeId = requiredOption(given, "id", usage);
-  const address = checkAddress(requiredOption(given, "listen", usage), "--listen");
+  const address = listenAddress(requiredOption(given, "listen", usage));
   if (!isNodeId(nodeId)) throw new UsageError(`--id must be a valid node ID, but is "${nodeId}".`);
   refuseRootInForeignDirectory(dataDir);
   const skipGracePeriod = given["skip-grace-period"] === true;
@@ -171,6 +171,11 @@ function requiredOption(given: ParsedOptions, name: OptionName, usage: string): 
   return value;
 }
 
+/** A bare `host:port` gets the scheme that `quorate node` would give it in this environment. */
+function listenAddress(text: string): string {
+  return addressIn(text, "--listen", process.env.QUORATE_TLS_CERT !== undefined);
+}
+
 function refuseOptions(given: ParsedOptions, names: readonly OptionName[], action: string): void {
   const wrong = names.find((name) => given[name] !== undefined);
   if (wrong !== undefined) throw new UsageError(`quorate snapshot ${action} does not take --${wrong}.`);
@@ -179,7 +184,7 @@ function refuseOptions(given: ParsedOptions, names: readonly OptionName[], actio
 export async function runRebuild(positionals: readonly string[], given: ParsedOptions): Promise<number> {
   const [directory = ""] = positionals;
   const listen = textOption(given, "listen");
-  const address = listen === undefined ? undefined : checkAddress(listen, "--listen");
+  const address = listen === undefined ? undefined : listenAddress(listen);
   requireOneNode(directory);
   refuseRootInForeignDirectory(directory);
   const isApplication = await isOfApplication(directory);

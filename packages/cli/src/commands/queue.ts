@@ -4,9 +4,10 @@ import type { MessageSelector, MessageState, Queue, QueueStats, SendOptions, Val
 import { type ClientCluster, listQueues, purgeAll } from "@quorate/client/internal";
 import { type Format, isMessageId, maxKeyTtlMs } from "@quorate/protocol";
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
-import { durationOption, limitOption, textOption } from "../optionValues.ts";
+import { durationOption, formattedOption, limitOption, textOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 import { noteLimit, printRows } from "../textTable.ts";
+import { dateTimeFormat } from "../times.ts";
 import { connectionOptions, withFencedCluster } from "./connection.ts";
 import { readInput } from "./kv.ts";
 import { formatOfNewValue, looksLikeJson, noteType, valueAsLine, valueIn, withBase64 } from "./values.ts";
@@ -74,13 +75,8 @@ function selectorOf(id: string | undefined, deduplicationId: string | undefined)
 
 function sendOptions(options: ParsedOptions): SendOptions {
   const delayMs = durationOption(options, "delay", maxKeyTtlMs);
-  const text = textOption(options, "at");
-  const atMs =
-    text === undefined ? undefined : Date.parse(/^\d{4}-\d\d-\d\d[T ]\d\d:\d\d/.test(text) ? text : "");
+  const atMs = formattedOption(options, "at", dateTimeFormat);
   if (atMs !== undefined && delayMs !== undefined) throw new UsageError("--at cannot be used with --delay.");
-  if (Number.isNaN(atMs)) {
-    throw new UsageError(`--at must be a date and time such as 2030-01-31T03:00Z, but is "${text}".`);
-  }
   const orderingKey = textOption(options, "ordering-key");
   const deduplicationId = textOption(options, "deduplication-id");
   const replace = options.replace === true;

@@ -15,9 +15,10 @@ import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
 import { runGuarded } from "../lease/guardedChild.ts";
 import { forwardedSignals } from "../lease/interruption.ts";
 import type { GuardedCommand } from "../lease/watchdogProtocol.ts";
-import { durationOption, integerOption, limitOption, textOption, timeOption } from "../optionValues.ts";
+import { durationOption, formattedOption, integerOption, limitOption, textOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 import { noteLimit, printRows } from "../textTable.ts";
+import { pastTimeFormat } from "../times.ts";
 import { connectionOptions, withFencedCluster } from "./connection.ts";
 import { guardedCommand, UnreachableWarning, waitingOptions, withLeases } from "./lock.ts";
 
@@ -26,7 +27,7 @@ export async function runSchedule(positionals: readonly string[], options: Parse
   if (action === "run") return runReplica(name, argument, argv, options);
   const limit = limitOption(options, action === "show" ? 20 : Infinity);
   const waitMs = durationOption(options, "wait");
-  const scheduledMs = timeOption(options, "at");
+  const scheduledMs = formattedOption(options, "at", pastTimeFormat);
   if (action === "trigger" && options.force && scheduledMs === undefined) {
     throw new UsageError("--force requires --at.");
   }
@@ -142,8 +143,8 @@ function runReplica(
   // The library validates the policies, and treats an undefined value as an omitted option.
   const policies = {
     timeZone: textOption(options, "time-zone"),
-    missed: textOption(options, "missed"),
-    overlap: textOption(options, "overlap"),
+    missed: textOption(options, "missed")?.trim().toLowerCase(),
+    overlap: textOption(options, "overlap")?.trim().toLowerCase(),
     maxAttempts: integerOption(options, "max-attempts", { from: 1, to: 1_000_000 }),
     retryDelayMs: durationOption(options, "retry-delay"),
     runTimeoutMs: durationOption(options, "run-timeout"),

@@ -4,7 +4,16 @@
  */
 import { dirname, resolve } from "node:path";
 import { errorText, isRecord, QuorateError } from "@quorate/base";
-import { type AnyOptionSet, boolean, oneOf, optionSet, parseOptions, required } from "@quorate/base/options";
+import {
+  type AnyOptionSet,
+  type AnySchema,
+  boolean,
+  oneOf,
+  optionSet,
+  parseOptions,
+  parseText,
+  required,
+} from "@quorate/base/options";
 import type { JoinOptions } from "@quorate/node";
 import { joinOptions, settings } from "@quorate/node/internal/environment";
 import { UsageError } from "../errors.ts";
@@ -63,14 +72,28 @@ export function parseConfig(content: string, path: string): ConfigFile {
     const position = /JSON at position (\d+)/.exec(errorText(error))?.[1];
     const line = position && ` in line ${content.slice(0, Number(position)).split("\n").length}`;
     throw new UsageError(
-      `--config: ${path} is not JSON. Check the quotes, commas and brackets${line ?? ""}.`,
+      `--config: ${path} is not JSON. Check the quotes, commas and brackets${line ?? ""}, and remove any comment.`,
     );
   }
   if (!isRecord(data)) throw new UsageError(`--config: ${path}: the file must be an object.`);
   try {
-    parseOptions(configFields, data, "the file");
+    const fields = readTexts(configFields, data, []);
+    parseOptions(configFields, fields, "the file");
+    return fields as ConfigFile;
   } catch (error) {
     throw error instanceof QuorateError ? new UsageError(`--config: ${path}: ${error.message}`) : error;
   }
-  return data;
+}
+
+/** Reads each string as the variable of its field would be read, so that `"30s"` and `"64MiB"` work. */
+function readTexts(schema: AnySchema | undefined, value: unknown, path: readonly string[]): unknown {
+  if (schema !== undefined && typeof value === "string") return parseText(schema, value, path.join("."));
+  if (!isRecord(value)) return value;
+  const entries = new Map(Object.entries(schema?.entries ?? {}));
+  return Object.fromEntries(
+    Object.entries(value).map(([name, field]) => [
+      name,
+      readTexts(entries.get(name), field, [...path, name]),
+    ]),
+  );
 }

@@ -1,6 +1,6 @@
 /** The flags of `quorate node` that set an option of `join()`. They derive from the schema of those options. */
-import { parseValue } from "@quorate/base/options";
-import { assign, parseText } from "@quorate/client/internal";
+import { parseText } from "@quorate/base/options";
+import { assign } from "@quorate/client/internal";
 import { settings } from "@quorate/node/internal/environment";
 import type { Flags } from "../optionTable.ts";
 
@@ -22,7 +22,7 @@ export function applyFlags(
     if (text === true) {
       assign(options, path, !name.startsWith("no-"));
     } else if (text !== undefined) {
-      assign(options, path, parseValue(schema, parseText(schema, text, `--${name}`), `--${name}`));
+      assign(options, path, parseText(schema, text, `--${name}`));
     }
   }
 }

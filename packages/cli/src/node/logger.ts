@@ -6,18 +6,11 @@
 import { createRequire } from "node:module";
 import type { Logger } from "@quorate/base";
 import type { Logger as Pino, pino } from "pino";
-import { UsageError } from "../errors.ts";
 import { serverStderr } from "../serverOutput.ts";
 import { escapeControls } from "../textTable.ts";
 
 export const logLevels = ["debug", "info", "warn", "error", "silent"] as const;
 export type LogLevel = (typeof logLevels)[number];
-
-export function chooseLogLevel(text: string): LogLevel {
-  const level = logLevels.find((known) => known === text);
-  if (level !== undefined) return level;
-  throw new UsageError(`--log-level must be one of ${logLevels.join(", ")}, but is "${text}".`);
-}
 
 export function nodeLogger(level: LogLevel, nodeId: string): Logger {
   let writer: Pino | undefined;

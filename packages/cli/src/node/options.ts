@@ -3,22 +3,16 @@
  * environment. This module rejects conflicting options, and the library does the remaining validation.
  */
 import { resolve } from "node:path";
-import { readVariable } from "@quorate/base";
+import { choiceFormat, readText, readVariable } from "@quorate/base";
 import type { JoinOptions } from "@quorate/node";
 import { optionsFromEnvironment } from "@quorate/node/internal/environment";
 import type { CredentialOptions, TlsOptions } from "@quorate/transport";
+import { withFullAddresses } from "@quorate/transport/links";
 import { UsageError } from "../errors.ts";
-import {
-  checkAddress,
-  parseEndpoints,
-  readableCredential,
-  secretOption,
-  textOption,
-  tlsOption,
-} from "../optionValues.ts";
+import { choiceOption, readableCredential, secretOption, textOption, tlsOption } from "../optionValues.ts";
 import type { ConfigFile } from "./configFile.ts";
 import { applyFlags } from "./flags.ts";
-import { chooseLogLevel, type LogLevel } from "./logger.ts";
+import { type LogLevel, logLevels } from "./logger.ts";
 import { supervisedVariable } from "./supervisorLink.ts";
 
 /** The options for `join()`, and those of the command itself. */
@@ -39,7 +33,12 @@ export async function nodeOptions(
   const file = path === undefined ? {} : (await import("./configFile.ts")).readConfigFile(path);
   // Ignore variables inherited from the shell that runs `quorate cluster`. They were not meant for this node.
   const variables = environment[supervisedVariable] === undefined ? environment : {};
-  const { secret, secretFile, tls: _, ...options } = mergeSources(given, file, variables);
+  const credentials = chooseCredentials(given, file, environment);
+  const { tls } = credentials;
+  const { secret, secretFile, ...options } = withFullAddresses({
+    ...mergeSources(given, file, variables),
+    tls,
+  });
   const id = required(options.id, "--id", "id");
   const listen = required(options.listen ?? options.peers?.[id], "--listen", "listen");
   const { seeds, advertise, etcd } = options;
@@ -54,16 +53,20 @@ export async function nodeOptions(
   if (etcd !== undefined && etcd.listen === undefined) {
     throw new UsageError("--etcd-advertise requires --etcd-listen.");
   }
-  const credentials = chooseCredentials(given, file, environment);
-  const { tls } = credentials;
-  checkScheme(listen, "--listen", tls);
-  if (advertise !== undefined) checkScheme(advertise, "--advertise", tls);
+  checkScheme(listen, "The listen address", tls);
+  if (advertise !== undefined) checkScheme(advertise, "The advertised address", tls);
   for (const [peer, address] of Object.entries(peers ?? {})) {
     checkScheme(address, `The address of peer ${peer}`, tls);
   }
-  for (const address of seeds ?? []) checkScheme(address, "--seeds", tls);
+  for (const address of seeds ?? []) checkScheme(address, "A seed", tls);
   const logLevel =
-    textOption(given, "log-level") ?? file.logLevel ?? readVariable(variables, "QUORATE_LOG_LEVEL");
+    choiceOption(given, "log-level", logLevels) ??
+    file.logLevel ??
+    readText(
+      choiceFormat(logLevels),
+      readVariable(variables, "QUORATE_LOG_LEVEL") ?? "info",
+      "QUORATE_LOG_LEVEL",
+    );
   return Object.freeze({
     ...options,
     ...credentials,
@@ -72,7 +75,7 @@ export async function nodeOptions(
     listen,
     dataDir: resolve(required(options.dataDir, "--data-dir", "dataDir")),
     leaveOnStop: given["leave-on-stop"] === true || file.leaveOnStop,
-    logLevel: chooseLogLevel(logLevel ?? "info"),
+    logLevel,
   });
 }
 
@@ -86,16 +89,11 @@ function mergeSources(
   variables: NodeJS.ProcessEnv,
 ): Partial<JoinOptions> {
   const { tls, leaveOnStop, logLevel, ...fields } = file;
-  // Unlike its variable, `--seeds` may contain empty items.
-  const flags =
-    typeof given.seeds === "string"
-      ? { ...given, seeds: parseEndpoints(given.seeds, "--seeds").join() }
-      : given;
   const chosen: Record<string, unknown> = { ...fields };
-  applyFlags(chosen, flags);
+  applyFlags(chosen, given);
   // A flag replaces only its own field of `etcd`, so the variable of the other field still applies.
   const merged = { ...chosen, ...optionsFromEnvironment(variables, { ...chosen, etcd: file.etcd }) };
-  applyFlags(merged, flags);
+  applyFlags(merged, given);
   return merged;
 }
 
@@ -129,7 +127,7 @@ function chooseCredentials(
 }
 
 function checkScheme(address: string, what: string, tls: TlsOptions | undefined): void {
-  const isSecure = checkAddress(address, what).startsWith("wss:");
+  const isSecure = address.startsWith("wss:");
   if (isSecure && tls === undefined) {
     throw new UsageError(
       `${what} is ${address}, which needs TLS. Set --tls-cert and --tls-key, or use ws://.`,

@@ -1,3 +1,4 @@
+import { listFormat } from "@quorate/base";
 import type { Layer, ProfileName, Schedule, ScriptedPartition } from "@quorate/sim/internal";
 import { UsageError } from "../errors.ts";
 import type { OptionName } from "../optionTable.ts";
@@ -36,7 +37,7 @@ export function simOptions(options: ParsedOptions, profiles: readonly ProfileNam
     const given = name in options && others.find((other) => other in options);
     if (given) throw new UsageError(`--${given} cannot be used with --${name}.`);
   }
-  const nodes = Number(choiceOption(options, "nodes", ["3", "5", "7"]) ?? 5);
+  const nodes = choiceOption(options, "nodes", [3, 5, 7]) ?? 5;
   const partition = partitionOption(options, nodes);
   const [from, to] = seedRange(textOption(options, "seed") ?? (partition ? "1" : defaultSeeds));
   const forOneRun = ["html", "trace"].find((name) => name in options);
@@ -75,7 +76,10 @@ function partitionOption(options: ParsedOptions, count: number): ScriptedPartiti
     return undefined;
   }
   const nodes = Array.from({ length: count }, (_, at) => `n${at + 1}`);
-  const named = text.split("/").map((side) => side.split(","));
+  const named = text
+    .toLowerCase()
+    .split("/")
+    .map((side) => listFormat.parse(side) ?? [""]);
   const all = named.flat();
   const rest = nodes.filter((node) => !all.includes(node));
   const sides = rest.length > 0 ? [...named, rest] : named;
@@ -106,7 +110,7 @@ export function requireBuiltInOperations(
 }
 
 function seedRange(text: string): readonly [from: number, to: number] {
-  const match = /^(\d{1,10})(?:\.\.(\d{1,10}))?$/.exec(text);
+  const match = /^(\d{1,10})(?:\.\.(\d{1,10}))?$/.exec(text.trim());
   const from = Number(match?.[1]);
   const to = Number(match?.[2] ?? from);
   if (match !== null && from <= to && to <= lastSeed && to - from < 1_000_000) return [from, to];

@@ -13,12 +13,12 @@ import { dirname, isAbsolute, resolve, sep } from "node:path";
 import { errorCode, errorText, QuorateError, requireFunction, syncFile, Wakeup, within } from "@quorate/base";
 import {
   abortSignal,
+  filePath,
   integer,
   optionSet,
   parseOptions,
   parseValue,
   required,
-  satisfying,
   unchecked,
   withDefault,
   withMethods,
@@ -51,10 +51,6 @@ const optionsOfOpen = optionSet<FencedResourceOptions, "maxWaiting">({
 });
 
 const optionsOfRun = optionSet<{ readonly signal?: AbortSignal }>({ signal: abortSignal });
-const filePath = satisfying(
-  "the path of a file",
-  (path) => typeof path === "string" && /^[^\0]+$/.test(path),
-);
 
 export class FencedResource {
   readonly resource: string;
@@ -194,8 +190,7 @@ const content = /^\{"quorateTerm":(\d{1,16}),"again":(\d{1,16})\}\n$/;
  * term again.
  */
 export function fileTermStore(path: string): TermStore {
-  parseValue(filePath, path, "path");
-  const file = resolve(path);
+  const file = resolve(parseValue(filePath, path, "path"));
   return {
     async read() {
       const text = await unlessMissing(readFile(file, "utf8")).catch((error: unknown) => {

@@ -1,4 +1,5 @@
 import {
+  durationSetting,
   integer,
   type OptionSet,
   optionSet,
@@ -38,11 +39,11 @@ export const autopilotOptions: OptionSet<
   AutopilotOptions,
   Exclude<keyof AutopilotOptions, "bootstrapDelayMs">
 > = optionSet({
-  deadAfterMs: setting(withDefault(integer(1, maxDelayMs), 30_000)),
-  replaceAfterMs: setting(withDefault(integer(1, maxDelayMs), 3_000)),
-  stableAfterMs: setting(withDefault(integer(1, maxDelayMs), 2_000)),
+  deadAfterMs: durationSetting(withDefault(integer(1, maxDelayMs), 30_000)),
+  replaceAfterMs: durationSetting(withDefault(integer(1, maxDelayMs), 3_000)),
+  stableAfterMs: durationSetting(withDefault(integer(1, maxDelayMs), 2_000)),
   maxSpares: setting(withDefault(integer(1, maxLearners - 1), 2)),
-  bootstrapDelayMs: setting(integer(0, maxDelayMs)),
+  bootstrapDelayMs: durationSetting(integer(0, maxDelayMs)),
 });
 
 /** Returns undefined if autopilot is off. `isPermanent` is true for a node with a data directory and a fixed port. */

@@ -1,13 +1,14 @@
 /** The options of Raft that `join()` and `startNode()` share. */
-import { invalidArgument } from "@quorate/base";
+import { invalidArgument, millisecondsFormat, type TextFormat } from "@quorate/base";
 import {
+  durationSetting,
   type Entries,
   integer,
   optionSet,
   type Parsed,
   required,
   setting,
-  type TextFormat,
+  sizeSetting,
   withDefault,
 } from "@quorate/base/options";
 import { type RaftOptions, raftOptions } from "@quorate/raft/options";
@@ -55,10 +56,12 @@ export type TuningSettings = Parsed<TuningOptions, keyof TuningOptions> & {
 
 const raft = raftOptions.entries;
 const rangeFormat: TextFormat = {
-  expected: "a range such as 150-300",
+  expected: "a range such as 150-300 or 1s-2s",
   parse(value) {
-    const [, min, max] = /^(\d+)-(\d+)$/.exec(value) ?? [];
-    return min === undefined ? undefined : { min: Number(min), max: Number(max) };
+    const [min, max, ...rest] = value.split("-").map(millisecondsFormat.parse);
+    // In `1-2s`, the unit may or may not apply to the first number.
+    const isMixed = /^[\d\s]+-.*(?<!m)s/i.test(value);
+    return min === undefined || max === undefined || rest.length > 0 || isMixed ? undefined : { min, max };
   },
 };
 const timeoutRange = optionSet<{ min: number; max: number }>({
@@ -67,13 +70,13 @@ const timeoutRange = optionSet<{ min: number; max: number }>({
 });
 const snapshots = optionSet<SnapshotOptions>({
   everyEntries: setting(raft.snapshotEntries),
-  everyBytes: setting(raft.snapshotBytes),
+  everyBytes: sizeSetting(raft.snapshotBytes),
   trailingEntries: setting(raft.compactionTailEntries),
-  maxBytesPerSecond: setting(raft.maxSnapshotBytesPerSecond),
+  maxBytesPerSecond: sizeSetting(raft.maxSnapshotBytesPerSecond),
 });
 
 export const tuning: Entries<TuningOptions, keyof TuningOptions> = {
-  heartbeatMs: setting(raft.heartbeatMs),
+  heartbeatMs: durationSetting(raft.heartbeatMs),
   electionTimeoutMs: setting({ ...withDefault(timeoutRange, { min: 150, max: 300 }), format: rangeFormat }),
   priority: setting(
     raft.priority,

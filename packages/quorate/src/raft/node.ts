@@ -16,7 +16,7 @@ import {
   abortSignal,
   boolean,
   callback,
-  credentialPath,
+  filePath,
   integer,
   optionSet,
   parseOptions,
@@ -60,9 +60,12 @@ import {
   checkListenAddress,
   isClusterId,
   linkSettingsFor,
+  listenAddress,
   parseAddress,
   peerRole,
+  rejectUndefinedSecret,
   tlsOptions,
+  withFullAddresses,
 } from "@quorate/transport/links";
 
 export interface RaftNodeOptions<Result> extends CredentialOptions, TuningOptions {
@@ -105,14 +108,14 @@ const nodeOptions = optionSet<RaftNodeOptions<unknown>>({
       (value) => typeof value === "string" && isNodeId(value),
     ),
   ),
-  peers: required(recordOf(text)),
+  peers: required(recordOf(listenAddress)),
   machine: required(withMethods("apply")),
-  dataDir: satisfying("a path", (value) => typeof value === "string" && value !== ""),
+  dataDir: filePath,
   memory: boolean,
-  listen: text,
+  listen: listenAddress,
   joins: satisfying("the id of a cluster", isClusterId),
   secret: unchecked,
-  secretFile: credentialPath,
+  secretFile: filePath,
   tls: tlsOptions,
   insecure: boolean,
   ...tuning,
@@ -133,7 +136,8 @@ type Settings<Result> = RaftNodeOptions<Result> & TuningSettings;
  * on several nodes.
  */
 export async function startNode<Result>(options: RaftNodeOptions<Result>): Promise<RaftNode<Result>> {
-  const parsed = parseOptions(nodeOptions, options, "startNode()") as Settings<Result>;
+  const parsed = withFullAddresses(parseOptions(nodeOptions, options, "startNode()")) as Settings<Result>;
+  rejectUndefinedSecret(options);
   const {
     id: nodeId,
     peers,
@@ -153,7 +157,6 @@ export async function startNode<Result>(options: RaftNodeOptions<Result>): Promi
   }
   const address = peers[nodeId];
   if (typeof address !== "string") throw invalidArgument(`peers must include this node (${nodeId})`);
-  for (const each of Object.values(peers)) parseAddress(each);
   const { listen = address, maxCommandBytes } = parsed;
   checkListenAddress(listen, parsed);
   const raft = resolveRaftOptions({ ...resolveTuning(parsed), ...(maxCommandBytes && { maxCommandBytes }) });

@@ -1,5 +1,6 @@
 /** Parses and formats `ws://host:port` and `wss://host:port` addresses, without DNS lookups. */
 import { invalidArgument, QuorateError, showValue } from "@quorate/base";
+import { type Schema, satisfying } from "@quorate/base/options";
 import { isAddress } from "../codec/fields.ts";
 
 export interface Address {
@@ -10,23 +11,65 @@ export interface Address {
   readonly port: number;
 }
 
-const shape = /^(wss?):\/\/(\[[0-9a-fA-F:.]+\]|[A-Za-z0-9._-]+):([0-9]{1,5})\/?$/;
+const shape = /^(?:([a-z]+):\/\/)?(?:\[([\da-f:.]+)\]|([\w.-]+)):(\d{1,5})\/?$/i;
 
-/** Throws `INVALID_ARGUMENT` if `address` is malformed. */
-export function parseAddress(address: string): Address {
-  const match = isAddress(address) ? shape.exec(address) : null;
-  const port = Number(match?.[3]);
-  if (match === null || port > 65_535) {
-    throw invalidArgument(
-      `${showValue(address)} is not an address. Use the form ws://10.0.0.1:7101 or wss://host:7101.`,
-    );
+/**
+ * Reads an address as people type it. Its scheme is `plain`, or that with an `s`. Without a scheme, it is secure if
+ * `hasTls` is true. The port is required, so that port 80 is not used by mistake. Returns undefined if it is malformed.
+ */
+export function readAddress(text: unknown, hasTls: boolean, plain = "ws"): Address | undefined {
+  const trimmed = typeof text === "string" && text.trim();
+  const [, scheme, ipv6, name, port] = (isAddress(trimmed) && shape.exec(trimmed)) || [];
+  const host = ipv6 ?? name;
+  const secure = scheme === undefined ? hasTls : scheme.toLowerCase() === `${plain}s`;
+  const hasScheme = scheme === undefined || secure || scheme.toLowerCase() === plain;
+  if (host === undefined || !hasScheme || !URL.canParse(`ws://${ipv6 ? `[${host}]` : host}:${port}`)) {
+    return undefined;
   }
-  const host = match[2] as string;
+  return { secure, host, port: Number(port) };
+}
+
+const anAddress = "an address such as 10.0.0.1:7101, ws://10.0.0.1:7101 or wss://host:7101";
+
+/** The schema of an address to listen at. Pass the value to `fullAddress`. */
+export const listenAddress: Schema<string> = satisfying(anAddress, (text) => !!readAddress(text, false));
+
+/** The schema of an address to dial, whose port cannot be 0. Pass the value to `fullAddress`. */
+export const endpoint: Schema<string> = satisfying(anAddress, (text) => !!readAddress(text, false)?.port);
+
+/** Returns the form of an address that nodes store and send. Throws `INVALID_ARGUMENT` if `text` is malformed. */
+export function fullAddress(text: string, hasTls: boolean): string {
+  return formatAddress(readAddress(text, hasTls) ?? parseAddress(text));
+}
+
+interface NodeAddresses {
+  readonly listen?: string | undefined;
+  readonly advertise?: string | undefined;
+  readonly peers?: Readonly<Record<string, string>> | undefined;
+  readonly seeds?: readonly string[] | undefined;
+  readonly tls?: unknown;
+}
+
+/** Returns a node's options with each address in its full form. */
+export function withFullAddresses<Options extends NodeAddresses>(options: Options): Options {
+  const { listen, advertise, peers, seeds, tls } = options;
+  const full = (address: string): string => fullAddress(address, tls !== undefined);
   return {
-    secure: match[1] === "wss",
-    host: host.startsWith("[") ? host.slice(1, -1) : host,
-    port,
+    ...options,
+    ...(listen && { listen: full(listen) }),
+    ...(advertise && { advertise: full(advertise) }),
+    ...(seeds && { seeds: seeds.map(full) }),
+    ...(peers && { peers: Object.fromEntries(Object.entries(peers).map(([id, each]) => [id, full(each)])) }),
   };
+}
+
+/** Parses a full address, which has its scheme. Throws `INVALID_ARGUMENT` if it is malformed. */
+export function parseAddress(address: string): Address {
+  const parsed = isAddress(address) && /^wss?:\/\//.test(address) ? readAddress(address, false) : undefined;
+  if (parsed !== undefined) return parsed;
+  throw invalidArgument(
+    `${showValue(address)} is not an address. Use the form ws://10.0.0.1:7101 or wss://host:7101.`,
+  );
 }
 
 export function formatAddress(address: Address): string {
@@ -36,7 +79,7 @@ export function formatAddress(address: Address): string {
 
 /** Returns true if `host` is reachable only from this machine (127.0.0.0/8, ::1 or `localhost`). */
 export function isLoopback(host: string): boolean {
-  return host === "localhost" || host === "::1" || /^127(\.\d{1,3}){3}$/.test(host);
+  return /^(localhost|::1|127(\.\d{1,3}){3})$/i.test(host);
 }
 
 /** These errors mean that the interface or DNS record does not exist yet, or that the system is short of resources. */

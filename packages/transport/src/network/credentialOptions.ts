@@ -1,6 +1,14 @@
 /** The options that secure a network. This file does no I/O, so the simulator can check a node's options too. */
 import { invalidArgument } from "@quorate/base";
-import { listOf, type OptionSet, optionSet, type Schema, satisfying, unchecked } from "@quorate/base/options";
+import {
+  filePath,
+  listOf,
+  type OptionSet,
+  optionSet,
+  type Schema,
+  satisfying,
+  unchecked,
+} from "@quorate/base/options";
 import { isLoopback, parseAddress } from "./address.ts";
 
 /** Certificates and keys in PEM format. Give each as a value or as a file. Files are reloaded when they change. */
@@ -58,12 +66,21 @@ export interface CredentialSettings extends CredentialOptions, TokenOptions {
 /** `CredentialStore` checks the values, because an error message must not show them. */
 export const tlsOptions: OptionSet<TlsOptions> = optionSet({
   cert: unchecked,
-  certFile: unchecked,
+  certFile: filePath,
   key: unchecked,
-  keyFile: unchecked,
+  keyFile: filePath,
   ca: unchecked,
-  caFile: unchecked,
+  caFile: filePath,
 });
+
+/** Throws `INVALID_ARGUMENT` if a node's options have a secret without a value, as from a variable that is not set. */
+export function rejectUndefinedSecret(given: CredentialOptions): void {
+  const name = ["secret", "secretFile"].find((each) => each in given);
+  if (name === undefined || (given.secret ?? given.secretFile) !== undefined) return;
+  throw invalidArgument(
+    `${name} is undefined, so the node would run without a peer secret. Give it a value, or omit the property`,
+  );
+}
 
 /** The schema of the `allowedHosts` option: host names, IP addresses or `*`. */
 export const allowedHosts: Schema<readonly string[]> = listOf(
