@@ -573,7 +573,7 @@ it("join() rejects an unsafe, malformed or occupied URL", async () => {
     });
   }
   const env = { QUORATE_ID: "a", QUORATE_ETCD_LISTEN: (await start()).url };
-  await expect(join({ env, memory: true })).rejects.toMatchObject({ code: "IN_USE" });
+  await expect(join({ env, memory: true, singleNode: true })).rejects.toMatchObject({ code: "IN_USE" });
 });
 
 it("revoking a lease needs write permission for its keys, and a denial does not name them", async () => {
