@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { parseUnambiguous } from "../../packages/client/src/recipes/schedule/ambiguity.ts";
 import { parseCron } from "../../packages/client/src/recipes/schedule/cron.ts";
 import { liveHeapBytes } from "../harness/liveHeap.ts";
 import { isNightly } from "../harness/settings.ts";
@@ -96,6 +97,7 @@ describe("a cron expression", () => {
   it.each([
     ["0 9 1-7 * 1", 124],
     ["0 9 1-7 * +1", 12],
+    ["0 9 1-7 * +*/7", 12],
     ["0 9 * * MON#1", 12],
     ["0 9 * * 5L", 12],
     ["0 0 L * *", 12],
@@ -121,4 +123,52 @@ it("keeps less than 10 KB for each expression", () => {
   const before = liveHeapBytes();
   const parsed = Array.from({ length: 500 }, (_, at) => parseCron(`${at % 60} ${at % 23} * * *`, "UTC", 0));
   expect((liveHeapBytes() - before) / parsed.length).toBeLessThan(10_000);
+});
+
+describe("a new schedule", () => {
+  it.each([
+    ["0 12 * * ? *", "EventBridge", "0 12 * * *"],
+    ["0/15 8-17 ? * 2-6 *", "EventBridge", "*/15 8-17 * * 1-5"],
+    ["0 0 12 ? * 2", "Quartz", "0 0 12 * * 1"],
+    ["0 15 10 ? * 6#3", "Quartz", "0 15 10 * * 5#3"],
+    ["0 0 12 1/5 * ? 2030", "Quartz", "0 0 12 */5 * *"],
+    ["0 12 ? * 1", "other dialects", "0 12 * * 1"],
+    ["0 12 * * 1 2030", "no year", "0 12 * * 1"],
+    ["0 0 12 * * 1 *", "no year", "0 0 12 * * 1"],
+    ["0 3 1-7 * */7", "both day fields", "0 3 1-7 * +*/7"],
+    ["0 3 1-7 * */7", "For either", "0 3 1-7 * 0-6/7"],
+    ["0 3 */2 * 1-5", "both day fields", "0 3 1-31/2 * 1-5"],
+    ["*/45 * * * * *", "gaps of 45 and 15", "@every 45s"],
+    ["0 */5 * * *", "gaps of 5 and 4", "@every 1h30m"],
+  ])("refuses %s, names %s, and suggests %s", (cron, cause, instead) => {
+    expect(() => parseUnambiguous(cron, "UTC", 0)).toThrow(cause);
+    expect(() => parseUnambiguous(cron, "UTC", 0)).toThrow(`"${instead}"`);
+    expect(() => parseUnambiguous(instead, "UTC", 0)).not.toThrow();
+  });
+
+  it.each(["*/5 */8 */7 * *", "0 3 * * */2", "0-59/45 * * * *", "@hourly"])("accepts %s", (cron) => {
+    expect(() => parseUnambiguous(cron, "UTC", 0)).not.toThrow();
+  });
+
+  it.each([
+    ["BST", "abbreviation"],
+    ["est", "abbreviation"],
+    ["CET", "abbreviation"],
+    ["+02:00", "offset"],
+    ["UTC-5", "offset"],
+  ])("refuses the time zone %s as an %s", (timeZone, cause) => {
+    expect(() => parseUnambiguous("0 9 * * *", timeZone, 0)).toThrow(`is an ${cause}`);
+  });
+
+  it.each([
+    ["utc", 9],
+    ["GMT", 9],
+    ["asia/tokyo", 0],
+    ["PRC", 1],
+    ["Etc/GMT-2", 7],
+  ])("in %s has 9:00 at %d:00 UTC", (timeZone, hour) => {
+    expect(parseUnambiguous("0 9 * * *", timeZone, 0)(Date.UTC(2030, 0) - 1)).toBe(
+      Date.UTC(2030, 0, 1, hour),
+    );
+  });
 });

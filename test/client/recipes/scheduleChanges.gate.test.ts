@@ -50,17 +50,23 @@ it("gives runs of different schedules and namespaces different ids", () =>
     expect(await first.trigger()).toMatch(/^ada@manual-\d+$/);
   }));
 
-it.each([
-  ["*/45 * * * * *", true],
-  ["*/7 * * * *", true],
-  ["0 */5 * * *", true],
-  ["*/5 */8 */7 * *", false],
-  ["0-59/45 * * * *", false],
-  ["@hourly", false],
-])("warns about an uneven step in %s: %s", async (cron, isUneven) => {
-  const warnings = await withReplicas(({ a }) => a.schedule("job", cron, nothing).close());
-  expect(warnings).toEqual(isUneven ? ["QUORATE_UNEVEN_STEP"] : []);
-});
+it("refuses an ambiguous schedule, but lists, runs, replaces and removes one that is stored", () =>
+  withReplicas(async ({ world, a, b, runs, job }) => {
+    const value = { cron: "*/7 * * ? * *", timeZone: "BST" };
+    expect(() => a.schedule("job", value.cron, nothing)).toThrow("Quartz");
+    expect(() => a.schedule("job", "@daily", nothing, { timeZone: "BST" })).toThrow("abbreviation");
+    await a.schedule("job", "5 * * * * *", job("a")).info();
+    await b.kv.put("quorate/control/job#request/expression", value);
+    await world.sleep(8_000);
+    expect(runs).toEqual(["a 7"]);
+    expect(await b.listSchedules()).toMatchObject([value]);
+    const replaced = { cron: "0 9 * * *", timeZone: "Europe/London" };
+    const replica = b.schedule("job", replaced.cron, nothing, { timeZone: replaced.timeZone });
+    expect(await replica.info()).toMatchObject(replaced);
+    await b.kv.put("quorate/control/job#request/expression", value);
+    await replica.remove();
+    expect(await b.listSchedules()).toEqual([]);
+  }));
 
 describe("changing a schedule", () => {
   it("is refused while the client has a replica, and works as soon as that one is closing", async () => {
