@@ -1,5 +1,5 @@
 /** Runs several replicas of an application in virtual time. */
-import type { Provider } from "@nestjs/common";
+import type { OnApplicationBootstrap, Provider } from "@nestjs/common";
 import {
   Cron,
   InjectQueue,
@@ -93,6 +93,27 @@ describe("@Cron()", () => {
     }),
   );
 });
+
+it(
+  "an application that bootstraps twice, as a hybrid one does, starts its work once",
+  inWorld(async (world, replica, lines) => {
+    let running = 0;
+    @Processor("mail", { concurrency: 1 })
+    class Mailer {
+      async process() {
+        running += 1;
+        await world.sleep(2_000);
+      }
+    }
+    const app = await replica("a", [job(() => {}), Mailer]);
+    await app.get<unknown, OnApplicationBootstrap>(ScheduleRegistry).onApplicationBootstrap();
+    const queue = world.connect("b").queue("mail");
+    await Promise.all([queue.send(1), queue.send(2)]);
+    await world.sleep(1_000);
+    expect({ running, lines }).toEqual({ running: 1, lines: [] });
+    await app.close();
+  }),
+);
 
 it(
   "@Processor() handles the messages of an injected queue, with the queue's options",

@@ -22,6 +22,7 @@ export class Workers implements ScheduleRegistry, OnApplicationBootstrap, OnModu
   readonly #modules: ModulesContainer;
   readonly #schedules: Map<string, ScheduleControl> = new Map();
   readonly #running: Running[] = [];
+  #starting: Promise<void> | undefined;
 
   constructor(cluster: Cluster, options: QuorateModuleOptions, modules: ModulesContainer) {
     this.#cluster = cluster;
@@ -33,7 +34,13 @@ export class Workers implements ScheduleRegistry, OnApplicationBootstrap, OnModu
     return this.#schedules.get(name) ?? this.#cluster.schedule(name);
   }
 
-  async onApplicationBootstrap(): Promise<void> {
+  /** Nest calls this twice in a hybrid application with `deferInitialization`. */
+  onApplicationBootstrap(): Promise<void> {
+    this.#starting ??= this.#start();
+    return this.#starting;
+  }
+
+  async #start(): Promise<void> {
     try {
       const works = discoverWork(this.#modules);
       const queues = discoverQueues(this.#modules);
