@@ -29,15 +29,21 @@ function* toNdjson(history: History): Iterable<string> {
 export async function readHistory(path: string): Promise<History> {
   const events: HistoryEvent[] = [];
   await using file = await open(path);
-  for await (const line of file.readLines()) {
+  const decoder = new TextDecoder("utf-8", { fatal: true });
+  let number = 0;
+  // A history can exceed the maximum length of a string, so each line is decoded alone. Latin-1 keeps its bytes.
+  for await (const bytes of file.readLines({ encoding: "latin1" })) {
+    number += 1;
     try {
+      const line = decoder.decode(Buffer.from(bytes, "latin1"));
+      if (line.trim() === "") continue;
       const event = JSON.parse(line) as HistoryEvent | null;
       if (typeof event?.kind !== "string" || typeof event.time !== "number") {
         throw new Error('"kind" or "time" is missing');
       }
       events.push(event);
     } catch (cause) {
-      throw new Error(`${path}:${events.length + 1} is not a history event: ${(cause as Error).message}`, {
+      throw new Error(`${path}:${number} is not a history event: ${(cause as Error).message}`, {
         cause,
       });
     }

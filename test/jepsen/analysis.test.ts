@@ -1,5 +1,5 @@
 /** The general checkers of jepsen-lite, and the files that it writes. */
-import { appendFile, mkdtemp, readFile, rm } from "node:fs/promises";
+import { appendFile, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { analyze, formatVerdict, readHistory } from "@quorate/jepsen-lite/analysis";
@@ -66,8 +66,10 @@ describe("the output", () => {
 
     const path = join(directory, "history.ndjson");
     expect(checkHistory(await readHistory(path))).toEqual(verdict);
+    await writeFile(path, `\ufeff${await readFile(path, "utf8")}\n`.replaceAll("\n", "\r\n"));
+    expect(checkHistory(await readHistory(path))).toEqual(verdict);
     await appendFile(path, '{"kind":');
-    await expect(readHistory(path)).rejects.toThrow(`:${history.length + 1} is not a history event`);
+    await expect(readHistory(path)).rejects.toThrow(`:${history.length + 2} is not a history event`);
   });
 
   it("includes a report if the run ended before its first operation", () => {
