@@ -6,7 +6,7 @@ import { inspect } from "node:util";
 import { QuorateError } from "./errors.ts";
 import { type Clock, type LogFields, type Logger, silentLogger } from "./ports.ts";
 import { InvariantError } from "./pure/invariant.ts";
-import { errorText, propertiesOf } from "./pure/values.ts";
+import { errorText, escapeControls, escapeLines, propertiesOf } from "./pure/values.ts";
 
 /** Calls `fn` synchronously. If it throws or rejects, calls `onError` in a later microtask. */
 export function callGuarded(fn: () => unknown, onError: (error: unknown) => void): void {
@@ -71,8 +71,18 @@ function loggable(error: unknown, depth = 0): Error {
 }
 
 function warn(message: string, error: unknown): void {
-  const detail = inspect(error, { customInspect: false });
-  process.emitWarning(message, { code: "QUORATE_CALLBACK_FAILED", detail });
+  emitWarning("QUORATE_CALLBACK_FAILED", message, inspect(error, { customInspect: false }));
+}
+
+/**
+ * Emits a process warning that may quote a user's text. The message becomes one line, and `detail` is indented, so that
+ * no part of them looks like another line of the log.
+ */
+export function emitWarning(code: string, message: string, detail?: string): void {
+  process.emitWarning(escapeControls(message), {
+    code,
+    ...(detail !== undefined && { detail: escapeLines(detail).replace(/^/gm, "  ") }),
+  });
 }
 
 /** Converts an exception that stops the node to the error that `closed` rejects with. */

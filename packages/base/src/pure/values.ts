@@ -96,9 +96,32 @@ export function cached<Key, Value>(
 /** Work that can be interrupted at each `yield`. A step should take a few milliseconds at most. */
 export type Steps<Result = void> = Generator<void, Result, void>;
 
+/** Characters that control a terminal, start a line, or change the direction of text. */
+const controls = /[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu;
+
+/**
+ * Escapes control characters as in JSON, so that a user's text cannot control a terminal or forge a line of a log.
+ * A line of JSON keeps its value.
+ */
+export function escapeControls(text: string): string {
+  return text.replace(controls, (char) => {
+    const json = JSON.stringify(char).slice(1, -1);
+    return json === char ? `\\u${char.charCodeAt(0).toString(16).padStart(4, "0")}` : json;
+  });
+}
+
+/** Like `escapeControls`, but keeps line feeds and tabs. */
+export function escapeLines(text: string): string {
+  return text.replace(/[^\n\t]+/g, escapeControls);
+}
+
 /** Quotes a word of a command that a message suggests, so that pasting the command cannot run anything else. */
 export function quotedForShell(word: string): string {
-  return /^[\w./:=-]+$/.test(word) ? word : `'${word.replace(/'/g, "'\\''")}'`;
+  if (/^[\w./:=-]+$/.test(word)) return word;
+  if (word.search(controls) < 0) return `'${word.replace(/'/g, "'\\''")}'`;
+  // The message is escaped when it is shown, so the shell must decode the escapes (POSIX.1-2024, dollar-single-quotes).
+  const bytesOf = (char: string): string => encodeURIComponent(char).replace(/%/g, "\\x");
+  return `$'${word.replace(/\\/g, "\\\\").replace(/'/g, "\\x27").replace(controls, bytesOf)}'`;
 }
 
 /** Returns the arguments of a suggested command, so that neither the shell nor the command misreads one. */
