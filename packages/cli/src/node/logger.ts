@@ -4,10 +4,9 @@
  * logging never blocks or crashes the node.
  */
 import { createRequire } from "node:module";
-import type { Logger } from "@quorate/base";
+import { escapeControls, type Logger } from "@quorate/base";
 import type { Logger as Pino, pino } from "pino";
 import { serverStderr } from "../serverOutput.ts";
-import { escapeControls } from "../textTable.ts";
 
 export const logLevels = ["debug", "info", "warn", "error", "silent"] as const;
 export type LogLevel = (typeof logLevels)[number];

@@ -1,7 +1,7 @@
 /** Parses the options of `quorate import etcd`, and prints its report. */
 
 import { readFileSync } from "node:fs";
-import { unreadableCredential } from "@quorate/base";
+import { escapeControls, unreadableCredential } from "@quorate/base";
 import { byteStringOf, bytesOf, textOfByteString } from "@quorate/protocol";
 import { exitCodes, UsageError } from "../../errors.ts";
 import { Interruption } from "../../lease/interruption.ts";
@@ -9,7 +9,6 @@ import type { OptionName } from "../../optionTable.ts";
 import { minRevisionOption, textOption } from "../../optionValues.ts";
 import type { ParsedOptions } from "../../program.ts";
 import { progressPrinter } from "../../progress.ts";
-import { escapeControls } from "../../textTable.ts";
 import { connectionOptions, withFencedCluster } from "../connection.ts";
 import { keyAsJson } from "../kv.ts";
 import { type ImportResult, importKeys } from "./copy.ts";
