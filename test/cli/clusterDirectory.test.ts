@@ -39,7 +39,7 @@ describe("the node count of a data directory", () => {
       formatVersion: 1,
       nodes: 3,
     });
-    expect(readdirSync(data)).toEqual(["cluster.json"]);
+    expect(readdirSync(data).sort()).toEqual([".gitignore", "cluster.json"]);
   });
 
   it("defaults to the recorded count", async () => {

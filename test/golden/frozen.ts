@@ -40,9 +40,17 @@ export const linesOf = (...path: string[]): string[] =>
     .trim()
     .split("\n");
 
-/** Removes the files of a data directory that only describe the process that wrote it. */
+/** Removes the files of a data directory that only describe the process that wrote it, or hide it from Git. */
 export function removeLockFiles(directory: string): void {
-  for (const name of [".lifelines", ".quorate-lock", "lock", "log/LOCK", "log/LOG", "log/LOG.old"]) {
+  for (const name of [
+    ".gitignore",
+    ".lifelines",
+    ".quorate-lock",
+    "lock",
+    "log/LOCK",
+    "log/LOG",
+    "log/LOG.old",
+  ]) {
     rmSync(join(directory, name), { force: true, recursive: true });
   }
 }

@@ -290,7 +290,7 @@ it("creates files and directories that only their owner can access", async () =>
   const paths = readdirSync(root, { recursive: true, encoding: "utf8" }).filter(
     (path) => !/\/(log|\.quorate-lock)\//.test(path),
   );
-  expect(paths).toHaveLength(10);
+  expect(paths).toHaveLength(11);
   expect(paths.filter((path) => statSync(join(root, path)).mode & 0o077)).toEqual([]);
 });
 

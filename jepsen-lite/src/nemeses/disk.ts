@@ -99,10 +99,10 @@ export function powerLoss(target: Target): Nemesis {
   };
 }
 
-/** Returns the node's non-empty files, except its lock file and LevelDB's diagnostic log. */
+/** Returns the node's non-empty files, except its lock file, its `.gitignore` and LevelDB's diagnostic log. */
 function dataFiles({ address }: TestNode): string[] {
   return readdirSync(address.dataDir, { recursive: true, withFileTypes: true })
-    .filter((entry) => entry.isFile() && !/^(lock|LOG|LOG\.old)$/.test(entry.name))
+    .filter((entry) => entry.isFile() && !/^(lock|\.gitignore|LOG|LOG\.old)$/.test(entry.name))
     .map((entry) => join(entry.parentPath, entry.name))
     .filter((path) => statSync(path).size > 0)
     .sort();

@@ -3,7 +3,7 @@
  * LevelDB is not loaded until a database is opened.
  */
 
-export { writeDurably } from "./directory/files.ts";
+export { hideFromGit, writeDurably } from "./directory/files.ts";
 export { rebuildRecordName } from "./directory/layout.ts";
 export {
   type DirectoryLog,

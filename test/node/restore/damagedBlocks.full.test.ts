@@ -169,10 +169,10 @@ describe("The offline tools", { timeout: 900_000 }, () => {
   it("read a block that stays unreadable as they read a zeroed one, and name its file", async () => {
     const directory = await crashedDirectory(20);
     const lastEntry = (path: string) => readDirectoryStore(path).then(({ lastIncluded }) => lastIncluded);
-    // The tools read neither LevelDB's diagnostic log nor the lock's database. A few journal slots stand for all.
+    // The tools do not read .gitignore, LevelDB's LOG or the lock's database. A few journal slots stand for all.
     const blocks = blocksOf(directory, true).filter(
       ({ name, offset }) =>
-        !/LOG|quorate-lock/.test(name) && (name !== "superblock" || offset < 6 * blockBytes),
+        !/LOG|quorate-lock|gitignore/.test(name) && (name !== "superblock" || offset < 6 * blockBytes),
     );
     for (const { name, offset } of blocks) {
       const zeroed = copyOf(directory);

@@ -16,7 +16,8 @@ import {
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
-import { errorCode, errorText } from "@quorate/base";
+import { errorCode, errorText, quotedForShell } from "@quorate/base";
+import { assertNoBackupIn, clusterIdIn, hideFromGit } from "@quorate/storage/internal";
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
 import { type ClusterData, defaultNodeCount, type NodeCount, nodeNames } from "./options.ts";
 
@@ -35,6 +36,8 @@ export async function resolveClusterData(
   const count = nodeCount(dataDir, recorded ?? countNodeDirectories(dataDir), requested);
   const members = await membersIn(dataDir, nodeNames.slice(0, count));
   if (recorded === undefined) writeRecord(dataDir, count);
+  // The directory of each node has its own `.gitignore`.
+  await hideFromGit(dataDir, ["cluster.json*", "supervisor.lock*"]);
   return { count, members };
 }
 
@@ -57,8 +60,6 @@ function nodeCount(
 /** Returns those of `ids` that belong to a cluster. Throws unless the nodes would serve the data that is there. */
 async function membersIn(dataDir: string, ids: readonly string[]): Promise<readonly string[]> {
   const names = readdirSync(dataDir).sort();
-  if (names.length === 0) return [];
-  const { assertNoBackupIn, clusterIdIn } = await import("@quorate/storage/internal");
   const found = new Map<string, string | undefined>();
   for (const name of [".", ...names].filter((one) => existsSync(join(dataDir, one, "superblock")))) {
     // The node itself reports a directory that cannot be read.
@@ -66,7 +67,7 @@ async function membersIn(dataDir: string, ids: readonly string[]): Promise<reado
     if (clusterId !== null) found.set(name, clusterId);
   }
   const members = ids.filter((id) => found.has(id));
-  const restoring = `To restore a backup, move ${dataDir} away, and use --id a and --data-dir ${join(dataDir, "a")}.`;
+  const restoring = `To restore a backup, move ${dataDir} away, and use --id a and --data-dir ${quotedForShell(join(dataDir, "a"))}.`;
   const [unused] = found.keys();
   if (unused === "." || (unused !== undefined && members.length === 0)) {
     throw new UsageError(

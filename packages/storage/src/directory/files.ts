@@ -14,7 +14,7 @@ import {
 } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
-import { errorCode, isError, QuorateError, syncFile } from "@quorate/base";
+import { errorCode, isError, type Logger, QuorateError, silentLogger, syncFile } from "@quorate/base";
 import type { Slot, SlotContents, SlotFile, SnapshotFile, SnapshotFiles, VolumeSpace } from "@quorate/raft";
 import { assertFits, emptySlots, slotBytes, slotsOf } from "../log/slots.ts";
 import { retryTransient } from "./transientErrors.ts";
@@ -107,6 +107,30 @@ async function createDurably(path: string, chunks: readonly Uint8Array[]): Promi
     await unlink(temporary).catch(ignoreMissing);
   }
   await syncDirectory(dirname(path));
+}
+
+/**
+ * Creates a `.gitignore` that lists itself and `patterns`, unless there is one. It does not list `*`, because the
+ * directory may be a project's own. A failure is only logged, because nothing depends on the file.
+ */
+export async function hideFromGit(
+  directory: string,
+  patterns: readonly string[],
+  logger: Logger = silentLogger,
+): Promise<void> {
+  const lines = [
+    "# Keeps the data of Quorate out of Git.",
+    ...[".gitignore", ...patterns].map((each) => `/${each}`),
+  ];
+  try {
+    if ((await filesIn(directory)).includes(".gitignore")) return;
+    await createDurably(join(directory, ".gitignore"), [Buffer.from(`${lines.join("\n")}\n`)]);
+  } catch (err) {
+    logger.warn(
+      { err },
+      `Cannot create a .gitignore in ${directory}. Keep the directory out of version control.`,
+    );
+  }
 }
 
 /** Far above the files that a node writes, and below what Node.js can read with one call or convert to a string. */

@@ -7,6 +7,7 @@
  *   snapshots/      the last two snapshots; created with the first snapshot
  *   .quorate-lock/  an empty LevelDB database, whose lock excludes other containers
  *   lock            the id of the owning process, used only in messages
+ *   .gitignore      hides these files from Git
  */
 
 import { dirname, join } from "node:path";
@@ -39,6 +40,25 @@ export function layoutOf(directory: string): Layout {
 
 /** The file in the data directory that records a rebuild. A node does not read it. */
 export const rebuildRecordName = "rebuilt.json";
+
+/** All that a node, a restore or a rebuild creates in a data directory, as patterns of a `.gitignore`. */
+export const gitPatterns: readonly string[] = [
+  "identity.json",
+  "superblock",
+  "log/",
+  "snapshots/",
+  "lock",
+  ".quorate-lock/",
+  ".lifeline*",
+  rebuildRecordName,
+  "before-rebuild-*/",
+  "before-rejoin-*/",
+  "before-repair/",
+  ".staging/",
+  ".staged/",
+  ".installing/",
+  "*.[0-9]*.tmp",
+];
 
 /** Returns true if `name` is part of the layout. An application may keep files with other names in the directory. */
 export function isNodeFile(name: string): boolean {

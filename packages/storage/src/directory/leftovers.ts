@@ -10,7 +10,7 @@ import { filesIn } from "./files.ts";
 import type { Layout } from "./layout.ts";
 import { archivePrefix, repairId, stagingName } from "./staging.ts";
 
-const temporaryName = /^(identity\.json|superblock)\.\d+\.tmp$/;
+const temporaryName = /^(identity\.json|superblock|\.gitignore)\.\d+\.tmp$/;
 
 /** The caller must hold the directory lock, and must have checked that the directory belongs to this node. */
 export async function removeLeftovers({ directory, snapshots }: Layout, logger: Logger): Promise<void> {
