@@ -376,3 +376,19 @@ describe("a world", () => {
     });
   });
 });
+
+it("escapes the application's text in a story and in the trace", async () => {
+  const text = "\u001b[2J\u009b\u202e\nforged";
+  const lines: string[] = [];
+  const options = { nodes: 1, timeline: false, onLine: (line: string) => lines.push(line) } as const;
+  const error = await virtualCluster(options, async (world) => {
+    await world.connect("a").kv.put(text, { [text]: 1 });
+    world.always(text, () => false);
+    await world.sleep(1_000);
+  }).catch((error: Error) => error);
+  const { message } = error as Error;
+  expect(message).toContain("{ \\u001b[2J\\u009b\\u202e\\nforged: 1 }");
+  expect([...message.split("\n"), ...lines].filter((line) => /[\p{Cc}\u202e]|^forged/u.test(line))).toEqual(
+    [],
+  );
+});

@@ -6,7 +6,7 @@
  * The same seed and options always give the same trace hash. Replaying the run's schedule also gives that hash.
  */
 
-import { invalidArgument, invariant, QuorateError, showValue } from "@quorate/base";
+import { escapeLines, invalidArgument, invariant, QuorateError, showValue } from "@quorate/base";
 import type { Profile } from "./faults/profile.ts";
 import type { Violation } from "./invariants/history.ts";
 import {
@@ -93,7 +93,7 @@ export function violationError(
 ): QuorateError {
   return new QuorateError(
     "INVARIANT_VIOLATED",
-    `Seed ${seed} violates "${violation.invariant}" at ${violation.atMs} ms: ${violation.message}\n\n` +
+    `Seed ${seed} violates "${violation.invariant}" at ${violation.atMs} ms: ${escapeLines(violation.message)}\n\n` +
       lastLines.slice(-shownLines).join("\n"),
   );
 }

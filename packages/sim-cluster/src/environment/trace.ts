@@ -3,7 +3,7 @@
  * give the same hash. Lines are formatted lazily, because formatting costs more than running the events.
  */
 
-import { isError } from "@quorate/base";
+import { escapeControls, isError } from "@quorate/base";
 import type { Event, PeerMessage, RaftState } from "@quorate/raft";
 import type { IntervalKind, OperationKind, Outcome, RecordedFault } from "../viewer/browser/recording.ts";
 import { hashBytes, hashName, hashNumber, hashText } from "./hash.ts";
@@ -93,7 +93,7 @@ export class Trace {
 
 function textOf({ atMs, who, what }: Noted): string {
   const text = typeof what === "string" ? what : what.format();
-  return `${atMs.toFixed(3).padStart(12)}  ${who.padEnd(4)} ${text}`;
+  return escapeControls(`${atMs.toFixed(3).padStart(12)}  ${who.padEnd(4)} ${text}`);
 }
 
 /**

@@ -1,4 +1,5 @@
-import { brandErrorClass, QuorateError } from "@quorate/base";
+import { stripVTControlCharacters } from "node:util";
+import { brandErrorClass, escapeControls, escapeLines, QuorateError } from "@quorate/base";
 import {
   describeFault,
   healthyLink,
@@ -65,7 +66,8 @@ export class CounterexampleError extends QuorateError {
 function formatCounterexample(counterexample: Counterexample): string {
   const { isRepeatable, path, schedule, seed, violation } = counterexample;
   return [
-    `"${violation.invariant}" is violated: ${violation.message}`,
+    // The message of a failed assertion may have colours.
+    escapeLines(`"${violation.invariant}" is violated: ${stripVTControlCharacters(violation.message)}`),
     "",
     `${originOf(counterexample)}: ${counted(schedule.nodes, "node")}, ${counted(sizeOf(schedule), "event")}`,
     ...eventLines(counterexample),
@@ -121,5 +123,5 @@ function linkLines({ profile, seed }: Schedule): readonly string[] {
 }
 
 function line(atMs: number, what: string): string {
-  return `${atMs.toFixed(0).padStart(8)} ms  ${what}`;
+  return `${atMs.toFixed(0).padStart(8)} ms  ${escapeControls(what)}`;
 }

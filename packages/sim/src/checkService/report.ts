@@ -1,6 +1,6 @@
 /** What a search tells besides a failure: how far it is, what it has seen, and what it has skipped. */
 import { writeFile } from "node:fs/promises";
-import { type Cancel, monotonicMs, timers } from "@quorate/base";
+import { type Cancel, emitWarning, monotonicMs, timers } from "@quorate/base";
 import { emitterOf } from "../nodejs/privateNames.ts";
 import type { UncaughtError } from "../nodejs/runtime/run.ts";
 import { brief, counted, duration } from "../story/story.ts";
@@ -55,28 +55,28 @@ export function identityOf(uncaught: UncaughtError): string {
 
 export function warnOfUncaughtErrors({ uncaughtErrors }: ServiceReport): void {
   for (const { count, message, place, replay } of uncaughtErrors) {
-    process.emitWarning(
-      `Replicas died ${counted(count, "time")} of an uncaught error${place && ` at ${place}`}: ${message}\n` +
-        `For its story, add the options failOnUncaughtError: true, replay: "${replay}"`,
-      { code: "QUORATE_UNCAUGHT_ERROR" },
+    emitWarning(
+      "QUORATE_UNCAUGHT_ERROR",
+      `Replicas died ${counted(count, "time")} of an uncaught error${place && ` at ${place}`}: ${message} ` +
+        `(for its story, add the options failOnUncaughtError: true, replay: "${replay}")`,
     );
   }
 }
 
 export function warnOfSkippedSites({ callSites, callSitesWithoutFault: skipped, runs }: ServiceReport): void {
   if (skipped.length <= maxSkippedShare * callSites) return;
-  process.emitWarning(
+  emitWarning(
+    "QUORATE_SKIPPED_CALL_SITES",
     `${skipped.length} of ${counted(callSites, "call site")} got no fault in ${counted(runs, "run")}, such as ` +
       `${skipped[0]}. The result lists them in callSitesWithoutFault. Raise runs.`,
-    { code: "QUORATE_SKIPPED_CALL_SITES" },
   );
 }
 
 export function warnOfSerialRequests(): void {
-  process.emitWarning(
+  emitWarning(
+    "QUORATE_SERIAL_REQUESTS",
     "No two requests of the load overlapped, so the check could not find a race between requests. " +
       "Run several loops with Promise.all, or do not await each request.",
-    { code: "QUORATE_SERIAL_REQUESTS" },
   );
 }
 

@@ -1,5 +1,5 @@
 /** Shares the one session of PGlite. Connections take turns by transaction. */
-import { type Cancel, invalidArgument } from "@quorate/base";
+import { type Cancel, emitWarning, invalidArgument } from "@quorate/base";
 import { brief, duration } from "../story/story.ts";
 import { abort, dropEverything, type Engine, type EngineRequest, type Peer, setSeed } from "./engine.ts";
 import { type Exchange, startPglite } from "./pgliteInstance.ts";
@@ -175,10 +175,10 @@ export class PgliteEngine implements Engine {
 
   async retire(hasPassed: boolean): Promise<boolean> {
     if (hasPassed && this.#hasPreventedOverlap) {
-      process.emitWarning(
+      emitWarning(
+        "QUORATE_SERIAL_TRANSACTIONS",
         "PGlite ran the transactions and statements of the service one at a time. The test therefore could not look " +
           `for lost updates, deadlocks, or races within one statement, such as a job that is claimed twice. ${remedy}`,
-        { code: "QUORATE_SERIAL_TRANSACTIONS" },
       );
     }
     this.#hasPreventedOverlap = false;

@@ -3,7 +3,7 @@
  * is reported as the *story* of the relevant steps.
  */
 import { types } from "node:util";
-import { errorCode, isError, unreachable } from "@quorate/base";
+import { errorCode, escapeControls, isError, unreachable } from "@quorate/base";
 import type { World } from "@quorate/sim-cluster";
 import { relevantSteps } from "./relevance.ts";
 import type { Access } from "./rows.ts";
@@ -134,7 +134,10 @@ export class Story {
 
 export function formatSteps(chosen: readonly Step[]): readonly string[] {
   const shorten = uuidShortener(chosen.map(({ text }) => text).join());
-  const steps = chosen.map((step) => ({ ...step, text: shorten(step.text).replaceAll(beforeId, "…") }));
+  const steps = chosen.map((step) => ({
+    ...step,
+    text: escapeControls(shorten(step.text).replaceAll(beforeId, "…")),
+  }));
   const nameWidth = Math.max(...steps.map(({ process }) => process.length));
   const textWidth = Math.min(64, Math.max(...steps.map(({ site, text }) => (site ? text.length : 0))));
   return steps.map(({ atMs, process, site, text }) => {

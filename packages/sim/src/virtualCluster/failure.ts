@@ -2,7 +2,7 @@
 
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
-import { errorText, isError } from "@quorate/base";
+import { errorText, escapeLines, isError } from "@quorate/base";
 import { type Schema, satisfying } from "@quorate/base/options";
 import { type Recorder, renderPage } from "@quorate/sim-cluster";
 import { cachePath } from "../nodejs/real.ts";
@@ -41,7 +41,9 @@ export function reportFailure(run: Run, report: FailureReport): string {
     "",
     `Replay: ${report.replay}`,
     ...(timeline === false ? [] : [`Timeline: ${writeTimeline(timeline, report.recorder)}`]),
-  ].join("\n");
+  ]
+    .map(escapeLines)
+    .join("\n");
 }
 
 function writeTimeline(path: string, recorder: Recorder): string {
