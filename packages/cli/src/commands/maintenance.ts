@@ -1,6 +1,6 @@
 import { existsSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { systemRandom } from "@quorate/base";
+import { quotedForShell, systemRandom } from "@quorate/base";
 import type { LogSummary, OnProgress, RebuildRecord, SnapshotSummary } from "@quorate/node/restore";
 import { latestClusterVersion } from "@quorate/protocol";
 import { isNodeId } from "@quorate/raft";
@@ -99,9 +99,9 @@ async function restore(file: string, given: ParsedOptions): Promise<number> {
     `Restored to ${dataDir} as the first member of a new cluster, ${cluster.clusterId}.`,
     ...formatNewCluster(cluster),
     oneNodeAdvice,
-    `Start the node:  quorate node --id ${nodeId} --listen ${address} --data-dir ${dataDir}`,
+    `Start the node:  quorate node --id ${nodeId} --listen ${quotedForShell(address)} --data-dir ${quotedForShell(dataDir)}`,
     "Add the node's usual options, such as its credentials and the --peers list of all nodes.",
-    `Then start any other nodes with empty directories and the same --peers. Without autopilot, use --seeds ${address}.`,
+    `Then start any other nodes with empty directories and the same --peers. Without autopilot, use --seeds ${quotedForShell(address)}.`,
   ]);
 }
 
@@ -208,12 +208,14 @@ export async function runRebuild(positionals: readonly string[], given: ParsedOp
   if (confirmed !== nodeId || lacksAddress) {
     const given = confirmed === undefined || confirmed === nodeId ? "" : `, not "${confirmed}"`;
     const listening = lacksAddress ? "ADDRESS" : address;
+    const path = directory.startsWith("-") ? `./${directory}` : directory;
+    const words = [path, "--confirm", nodeId, ...(listening ? ["--listen", listening] : [])];
     throw new UsageError(
       [
         `${directory} holds the data of node ${nodeId}${given}. Nothing was changed.`,
         ...formatRebuildRisks(found),
         "Continue only if the cluster has permanently lost its majority. To make this node the only member of a new " +
-          `cluster, run: quorate rebuild ${directory} --confirm ${nodeId}${listening ? ` --listen ${listening}` : ""}`,
+          `cluster, run: quorate rebuild ${words.map(quotedForShell).join(" ")}`,
       ].join("\n"),
     );
   }

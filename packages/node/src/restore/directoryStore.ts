@@ -3,7 +3,7 @@
  * does not show which entries were committed, so all entries are applied.
  */
 
-import { QuorateError, systemRandom } from "@quorate/base";
+import { QuorateError, shellArguments, systemRandom } from "@quorate/base";
 import type { StoreState } from "@quorate/kv/machine";
 import { latestClusterVersion } from "@quorate/protocol";
 import type { NodeId } from "@quorate/raft";
@@ -41,7 +41,7 @@ export function assertWholeLog({ report, doubts }: DirectoryFacts): void {
   throw new QuorateError(
     "DATA_LOST",
     `A backup of ${report.directory} could be incomplete. ${doubts.join(" ")} Back up another node. ` +
-      `If there is none, run \`quorate rebuild ${report.directory}\` first.`,
+      `If there is none, run \`quorate rebuild ${shellArguments(report.directory)}\` first.`,
   );
 }
 

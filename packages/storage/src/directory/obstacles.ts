@@ -1,7 +1,7 @@
 /** Finds what would make a start fail although the data is usable. */
 import { access, constants, readFile, realpath } from "node:fs/promises";
 import { basename, join } from "node:path";
-import { errorCode, errorText } from "@quorate/base";
+import { errorCode, errorText, shellArguments } from "@quorate/base";
 import type { StoredDatabase } from "../leveldb/database.ts";
 import { slotBytes, slotCount } from "../log/slots.ts";
 import { ignoreMissing, spaceOf } from "./files.ts";
@@ -78,6 +78,6 @@ export function readObstacle(directory: string, unreadable: readonly string[]): 
   return (
     `A start fails, and changes nothing, while a block of ${unreadable.join(" and ")} cannot be read. Check the disk. ` +
     "If the error persists and the other members form a majority, start the node with an empty directory. " +
-    `If they do not, run \`quorate rebuild ${directory}\` to keep the data that is intact.`
+    `If they do not, run \`quorate rebuild ${shellArguments(directory)}\` to keep the data that is intact.`
   );
 }

@@ -1,5 +1,5 @@
 /** Combines both stages of crash recovery, and words their result. A start and `quorate doctor` share this verdict. */
-import { unreachable } from "@quorate/base";
+import { shellArguments, unreachable } from "@quorate/base";
 import { duplicateClusterMessage, type NodeId } from "@quorate/raft";
 import {
   type Circumstances,
@@ -57,14 +57,14 @@ const soleVoter =
 const backupRemedy = `${soleVoter} Otherwise, restore a backup into an empty directory. Nothing was changed.`;
 
 function soleVoterRemedy(location: string): string {
-  const rebuild = `run \`quorate rebuild ${location}\` to keep the data that is intact`;
+  const rebuild = `run \`quorate rebuild ${shellArguments(location)}\` to keep the data that is intact`;
   return `${soleVoter} Otherwise, ${rebuild}, or restore a backup. Nothing was changed.`;
 }
 
 function memberRemedy(location: string): string {
   return (
     "If the other members form a majority, start the node with an empty directory. " +
-    `Otherwise, run \`quorate rebuild ${location}\` to keep the data that is intact. Nothing was changed.`
+    `Otherwise, run \`quorate rebuild ${shellArguments(location)}\` to keep the data that is intact. Nothing was changed.`
   );
 }
 
