@@ -3,7 +3,7 @@
  * copy of it, and of this package, into several bundles. Only `globalThis` is common to all of them.
  */
 
-import { errorText, invalidArgument, QuorateError, whenAborted, within } from "@quorate/base";
+import { emitWarning, errorText, invalidArgument, QuorateError, whenAborted, within } from "@quorate/base";
 import type { Cluster } from "./api/cluster.ts";
 import type { StopOptions } from "./api/recipes.ts";
 import type { RequestOptions } from "./api/types.ts";
@@ -206,7 +206,7 @@ class Slot {
       this.#started = this.#running = undefined;
       this.#stopWork();
       const message = `The node of ${this.subject} stopped, and the next get() starts it again: ${errorText(error)}`;
-      process.emitWarning(message, { code: "QUORATE_NODE_STOPPED" });
+      emitWarning("QUORATE_NODE_STOPPED", message);
     });
     this.#running = cluster;
     for (const [name, { work }] of this.#registrations) this.register(name, work);
@@ -223,7 +223,7 @@ class Slot {
     const warn = (problem: string): void => {
       if (this.closing !== undefined) return;
       const message = `The work ${JSON.stringify(name)} of ${this.subject} ${problem}`;
-      process.emitWarning(message, { code: "QUORATE_RECIPE_FAILING" });
+      emitWarning("QUORATE_RECIPE_FAILING", message);
     };
     await stopped;
     if (replaced.signal.aborted || this.closing !== undefined) return;

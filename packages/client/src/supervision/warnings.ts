@@ -1,5 +1,5 @@
 /** Limits the process warnings of a client, so that a mistake in a loop does not flood the log. */
-import type { Clock } from "@quorate/base";
+import { type Clock, emitWarning } from "@quorate/base";
 
 /** Emits a process warning, unless there have been too many with this `code`. */
 export type Warn = (code: string, message: string) => void;
@@ -17,6 +17,6 @@ export function limitedWarnings(clock: Clock): Warn {
     if (++period.count > maxWarnings) return;
     const detail =
       "Further such warnings are omitted for a minute. See cluster.health() and cluster.metrics().";
-    process.emitWarning(message, { code, ...(period.count === maxWarnings && { detail }) });
+    emitWarning(code, message, period.count === maxWarnings ? detail : undefined);
   };
 }

@@ -1,6 +1,14 @@
 /** Limits the harm that one machine's code can do to this node. Unlike an instance, it lasts as long as the node. */
 
-import { type Clock, type Logger, limitLogger, type Notice, notices, type Steps } from "@quorate/base";
+import {
+  type Clock,
+  emitWarning,
+  type Logger,
+  limitLogger,
+  type Notice,
+  notices,
+  type Steps,
+} from "@quorate/base";
 import type { ResolvedMachine } from "@quorate/client/internal";
 import type { QueryRefusal, StoredCommand } from "@quorate/kv/machine";
 import type { MachineResult } from "@quorate/protocol";
@@ -160,7 +168,7 @@ export class MachineSupervisor {
     this.logger.error({ machine, ...fields }, message);
     // The default logger is silent.
     if (this.#changeWarning === undefined) {
-      process.emitWarning(message, { code: "QUORATE_MACHINE_STATE_CHANGED" });
+      emitWarning("QUORATE_MACHINE_STATE_CHANGED", message);
     }
     this.#changeWarning ??= message;
     return description;

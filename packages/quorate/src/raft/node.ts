@@ -1,5 +1,6 @@
 /** Connects a Raft node to WebSockets, LevelDB and the system's clock. */
 import {
+  emitWarning,
   errorText,
   guardLogger,
   invalidArgument,
@@ -166,7 +167,7 @@ export async function startNode<Result>(options: RaftNodeOptions<Result>): Promi
   const logger = guardLogger(parsed.logger);
   const warn = (message: string): void => {
     if (parsed.logger !== undefined) logger.warn({}, message);
-    else process.emitWarning(`Node ${nodeId}: ${message}`, { code: "QUORATE_CALLBACK_FAILED" });
+    else emitWarning("QUORATE_CALLBACK_FAILED", `Node ${nodeId}: ${message}`);
   };
   let node: NodeOnPorts<Result> | undefined;
   const blocked = (): void => node && handOver(node, logger);
