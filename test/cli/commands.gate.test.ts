@@ -269,3 +269,40 @@ describe("node security", () => {
     }
   });
 });
+
+describe("another user's text", () => {
+  const text = "a\u001b]0;title\u0007\u009b\u202e\n\tb";
+  const shown = "a\\u001b]0;title\\u0007\\u009b\\u202e";
+
+  it("is escaped on a terminal and in errors, and exact in a pipe", async () => {
+    await quorate("put", "untrusted", text);
+    const NODE_OPTIONS = "--import=data:text/javascript,process.stdout.isTTY=true";
+    const environment = { QUORATE_ENDPOINTS: endpoint, NODE_OPTIONS };
+    expect((await run(["get", "untrusted"], { environment })).stdout).toBe(`${shown}\n\tb\n`);
+    const { stdout } = await run(["get", "untrusted", "--json"], { environment });
+    expect(stdout).toContain(shown);
+    expect(JSON.parse(stdout).value).toBe(text);
+    expect((await quorate("get", "untrusted")).stdout).toBe(Buffer.from(text).toString("latin1"));
+    expect((await quorate("get", text, "--json")).stderr).toMatch(/^[ -~]+\n$/);
+  });
+
+  it("is quoted in the commands that restore and rebuild suggest", async () => {
+    const file = join(directory, "quoted.backup");
+    const dataDir = join(directory, "my $data");
+    await quorate("snapshot", "save", file);
+    const listen = "ws://[::1]:7101";
+    const restored = await run([
+      "snapshot",
+      "restore",
+      file,
+      "--data-dir",
+      dataDir,
+      "--id",
+      "a",
+      "--listen",
+      listen,
+    ]);
+    expect(restored.stdout).toContain(`--listen '${listen}' --data-dir '${dataDir}'\n`);
+    expect((await run(["rebuild", dataDir])).stderr).toContain(`quorate rebuild '${dataDir}' --confirm a`);
+  });
+});

@@ -62,6 +62,8 @@ describe("quorate put", () => {
     [true, "false", "json false"],
     [1, "5\n", "json 5"],
     [1, '"five"', 'json "five"'],
+    [1, "\ufeff[5]\r\n", "json [5]"],
+    ["", "\ufeff[5]\r\n", "text \xef\xbb\xbf[5]\r\n"],
     [{}, '{ "2": 1.10, "1": 1e3 }\n', 'json {"1":1000,"2":1.1}'],
     ["1.9", "1.10", "text 1.10"],
     [Uint8Array.of(1), "false", "bytes false"],
@@ -280,4 +282,13 @@ it("quorate delete --all spares the records of recipes", async () => {
   const { entries } = await cluster.kv.list({ prefix: "" });
   expect(entries.filter(({ key }) => !key.startsWith("quorate/"))).toEqual([]);
   expect(await cluster.barrier("kept").isSet()).toBe(true);
+});
+
+it("reads a transaction and a message with a byte order mark, and names another encoding", async () => {
+  const txn = '\ufeff{ "then": [{ "put": "marked", "value": "é" }] }\r\n';
+  await run(runTxn, [], {}, txn);
+  expect((await cluster.kv.get("marked"))?.value).toBe("é");
+  await expect(run(runTxn, [], {}, Buffer.from(txn, "utf16le"))).rejects.toThrow("is not UTF-8 text");
+  await run(runQueue, ["send", "marked", "-"], {}, '\ufeff{ "a": 1 }\r\n');
+  expect(await cluster.queue("marked").peek("ready")).toMatchObject([{ body: { a: 1 } }]);
 });

@@ -24,7 +24,7 @@ import {
   parseInvocation,
   requireUtf8,
 } from "./program.ts";
-import { escapeControls } from "./textTable.ts";
+import { escapeOutput } from "./terminal.ts";
 
 async function run(invocation: Invocation): Promise<number> {
   if (invocation.kind === "help") {
@@ -130,12 +130,11 @@ function report(error: unknown, { command, json }: ErrorContext): void {
   }
   // Print a stack trace only for programming errors.
   const isFault = !isError(error) || /^(Type|Range|Reference|Syntax)Error$/.test(error.name);
-  process.stderr.write(
-    `quorate: ${isFault && isError(error) ? error.stack : message.split("\n").map(escapeControls).join("\n")}\n`,
-  );
+  process.stderr.write(`quorate: ${isFault && isError(error) ? error.stack : message}\n`);
 }
 
 async function main(args: readonly string[]): Promise<void> {
+  escapeOutput();
   // These flags derive from the schema of `join()`, which is too slow to load for every command.
   const nodeFlags = args.includes("node") ? (await import("./node/flags.ts")).nodeFlags : {};
   const errorContext = errorContextOf(args, nodeFlags);

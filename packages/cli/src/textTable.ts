@@ -1,11 +1,4 @@
-/** Escapes control characters, so that names and values from other users cannot control the operator's terminal. */
-export function escapeControls(text: string): string {
-  // biome-ignore lint/suspicious/noControlCharactersInRegex: control characters must be escaped
-  return text.replace(/[\u0000-\u001f\u007f-\u009f]/g, (char) => {
-    const json = JSON.stringify(char).slice(1, -1);
-    return json === char ? `\\u${char.charCodeAt(0).toString(16).padStart(4, "0")}` : json;
-  });
-}
+import { escapeControls } from "@quorate/base";
 
 /** Aligns columns and escapes control characters. Lines are truncated to `width` and have no trailing spaces. */
 export function textTable(

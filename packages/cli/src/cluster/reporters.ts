@@ -2,7 +2,7 @@
 
 import { existsSync } from "node:fs";
 import { join, relative } from "node:path";
-import { unreachable } from "@quorate/base";
+import { escapeControls, escapeLines, unreachable } from "@quorate/base";
 import { dashboardUrl } from "../serverOutput.ts";
 import { textTable } from "../textTable.ts";
 import type { NodeView, SupervisorEvent } from "./events.ts";
@@ -45,7 +45,7 @@ export function lineReporter(
         out.table(event.nodes);
         break;
       case "warning":
-        out.problem(`${event.id}: ${event.message}`);
+        out.problem(`${event.id}: ${escapeControls(event.message)}`);
         break;
       case "log":
         out.problem(`${event.id}: ${readableLog(event.line)}`);
@@ -128,11 +128,11 @@ export function readableLog(line: string): string {
 export function jsonReporter(out: Output, errors: Output): (event: SupervisorEvent) => void {
   return (event) => {
     if (event.kind === "log") {
-      errors.write(`${event.line}\n`);
+      errors.write(`${escapeControls(event.line)}\n`);
       return;
     }
     const { kind, ...fields } = event;
-    out.write(`${JSON.stringify({ event: kind, ...fields })}\n`);
+    out.write(`${escapeControls(JSON.stringify({ event: kind, ...fields }))}\n`);
   };
 }
 
@@ -148,8 +148,8 @@ export interface Terminal extends Output {
 /** Prints lines without a table, for output that cannot be redrawn. */
 export function outWriter(out: Output, errors: Output): ReporterOutput {
   return {
-    line: (text) => out.write(`${text}\n`),
-    problem: (text) => errors.write(`${text}\n`),
+    line: (text) => out.write(`${escapeLines(text)}\n`),
+    problem: (text) => errors.write(`${escapeLines(text)}\n`),
     table: () => {},
   };
 }
@@ -162,7 +162,7 @@ export function liveTable(terminal: Terminal): ReporterOutput {
     terminal.write(`${clear}${above}${table.map((line) => `${line}\n`).join("")}`);
     drawn = table;
   };
-  const above = (text: string): void => redraw(`${text}\n`, drawn);
+  const above = (text: string): void => redraw(`${escapeLines(text)}\n`, drawn);
   return {
     line: above,
     problem: above,

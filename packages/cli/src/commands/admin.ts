@@ -1,4 +1,4 @@
-import { errorText } from "@quorate/base";
+import { errorText, escapeControls } from "@quorate/base";
 import type {
   Cluster,
   ClusterMember,
@@ -12,7 +12,7 @@ import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
 import type { OptionName } from "../optionTable.ts";
 import { addressIn, integerOption, sizeOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
-import { escapeControls, textTable } from "../textTable.ts";
+import { textTable } from "../textTable.ts";
 import { connectionOptions, withCluster } from "./connection.ts";
 import { clusterFailure } from "./health.ts";
 

@@ -1,6 +1,6 @@
 import { isUtf8 } from "node:buffer";
 import { createReadStream } from "node:fs";
-import { errorText, QuorateError } from "@quorate/base";
+import { decodeText, errorText, escapeControls, QuorateError } from "@quorate/base";
 import type {
   ChangeEvent,
   KeySet,
@@ -23,7 +23,6 @@ import {
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
 import { choiceOption, durationOption, integerOption, limitOption, textOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
-import { escapeControls } from "../textTable.ts";
 import { connectionOptions, withCluster, withFencedCluster } from "./connection.ts";
 import { formatOfNewValue, noteType, valueAsLine, valueIn } from "./values.ts";
 
@@ -95,9 +94,10 @@ export async function runGet(positionals: readonly string[], options: ParsedOpti
   if (pair === undefined) throw notFound(key, "quorate list PREFIX");
   if (options.json) {
     process.stdout.write(`${JSON.stringify(pairAsJson(pair))}\n`);
+  } else if (process.stdout.isTTY) {
+    process.stdout.write(`${isUtf8(pair.bytes) ? Buffer.from(pair.bytes) : valueAsLine(pair.bytes)}\n`);
   } else {
     process.stdout.write(pair.bytes);
-    if (process.stdout.isTTY) process.stdout.write("\n");
   }
   return exitCodes.done;
 }
@@ -285,14 +285,12 @@ export async function runTxn(positionals: readonly string[], options: ParsedOpti
 }
 
 async function readDescription(file: string): Promise<string> {
-  try {
-    const input = await readInput(file, "The transaction", maxDescriptionBytes);
-    return new TextDecoder("utf-8", { fatal: true }).decode(input);
-  } catch (error) {
+  const input = await readInput(file, "The transaction", maxDescriptionBytes).catch((error: unknown) => {
     throw error instanceof UsageError
       ? error
       : new UsageError(`Cannot read the transaction: ${errorText(error)}.`);
-  }
+  });
+  return decodeText(input, "The transaction");
 }
 
 /** `kv.txn()` validates the transaction. */

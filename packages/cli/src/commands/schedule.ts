@@ -1,7 +1,7 @@
 /** `quorate schedule` runs a command at each occurrence of a cron expression, and inspects schedules. */
 
 import { setMaxListeners } from "node:events";
-import { errorText, onAbort, showTime, whenAborted } from "@quorate/base";
+import { errorText, escapeControls, onAbort, showTime, whenAborted } from "@quorate/base";
 import type {
   Cluster,
   RunRecord,
@@ -164,7 +164,7 @@ function runReplica(
     };
     const onError = (error: unknown, run: ScheduleRun | undefined): void => {
       const subject = run === undefined ? "" : `Attempt ${run.attempt} of run ${run.id} failed. `;
-      process.stderr.write(`quorate: ${subject}${errorText(error)}\n`);
+      process.stderr.write(`quorate: ${escapeControls(subject + errorText(error))}\n`);
     };
     using _notice = new UnreachableWarning(cluster, name);
     const schedule = cluster.schedule(name, cron, job, { ...policies, onError });

@@ -1,11 +1,10 @@
 /** Converts between the store's values and the input and output of commands, without changing a value's type. */
 import { isUtf8 } from "node:buffer";
-import { isBytes } from "@quorate/base";
+import { decodeText, escapeControls, isBytes } from "@quorate/base";
 import type { Value } from "@quorate/client";
 import { FormattedValue } from "@quorate/client/internal";
 import { type Format, jsonProblem } from "@quorate/protocol";
 import { UsageError } from "../errors.ts";
-import { escapeControls } from "../textTable.ts";
 
 /** Returns the format for a new value. It is JSON only if the value then reads back as the same text. */
 export function formatOfNewValue(input: Buffer): Format {
@@ -33,7 +32,7 @@ function typeName(format: Format, input: Buffer): string {
   if (format === "text") {
     return "text, because it would not read back the same as JSON. To store JSON, add --format json";
   }
-  const value: unknown = JSON.parse(input.toString());
+  const value: unknown = JSON.parse(decodeText(input, "The value"));
   if (value === null) return "JSON null";
   // A key that holds the number 1.9 stores "1.10" as 1.1.
   if (typeof value === "number") return `the JSON number ${JSON.stringify(value)}`;
@@ -44,8 +43,8 @@ function typeName(format: Format, input: Buffer): string {
 export function valueIn(format: Format, input: Buffer, remedy: string): Value {
   if (format === "bytes") return input;
   if (!isUtf8(input)) throw new UsageError(`The value is not valid UTF-8. ${remedy}`);
-  const text = input.toString();
-  if (format === "text") return new FormattedValue(text, format);
+  if (format === "text") return new FormattedValue(input.toString(), format);
+  const text = decodeText(input, "The value");
   const problem = jsonProblem(text);
   if (problem !== undefined) throw new UsageError(`The value ${problem}. ${remedy}`);
   // The client then spells the value as it does for a service, which comparisons and `increment` rely on.

@@ -1,8 +1,10 @@
 /** `quorate sim` runs a range of seeds or replays a schedule (the saved faults and operations of a run). */
+
 import type * as Sim from "@quorate/sim/internal";
 import { exitCodes } from "../errors.ts";
 import { readOptionFile, requireWritableFile } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
+import { showStatus } from "../terminal.ts";
 import { requireBuiltInOperations, type SimOptions, simOptions } from "./options.ts";
 import { listLines, reportFailure, SimTally, storyLines, writeTimeline } from "./report.ts";
 import { runSeeds } from "./seedPool.ts";
@@ -65,15 +67,14 @@ async function runRange(
   tally: SimTally,
 ): Promise<boolean> {
   const { json, layer, nodes, profile } = settings;
-  const showsProgress = process.stderr.isTTY && !json;
   let failure: SeedFailure | undefined;
   await runSeeds(tasks, (outcome) => {
     tally.add(outcome);
     failure = outcome.failure;
     if (json) print([JSON.stringify(outcomeAsJson(outcome))]);
-    if (showsProgress) process.stderr.write(`\r\u001b[K${tally.progress(tasks.length)}`);
+    else showStatus(tally.progress(tasks.length));
   });
-  if (showsProgress) process.stderr.write("\r\u001b[K");
+  if (!json) showStatus("");
   if (failure !== undefined) {
     await reportFailure(failure, settings);
     return false;

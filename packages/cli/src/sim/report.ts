@@ -2,6 +2,7 @@ import { createHash } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import type * as Sim from "@quorate/sim/internal";
 import type { ReplayOptions, Schedule, SimulationOptions, StoryLine } from "@quorate/sim/internal";
+import { showStatus } from "../terminal.ts";
 import { textTable } from "../textTable.ts";
 import type { SimOptions } from "./options.ts";
 import type { SeedFailure, SeedOutcome } from "./seedRun.ts";
@@ -24,13 +25,9 @@ async function minimizeFailure(failure: SeedFailure): Promise<Schedule> {
   const { minimize, readSchedule, sizeOf } = await import("@quorate/sim/internal");
   const schedule = readSchedule(failure.schedule);
   const small = await minimize(schedule, undefined, {
-    onStep: (step, runs) => {
-      if (process.stderr.isTTY) {
-        process.stderr.write(`\r\u001b[Kminimizing: ${sizeOf(step)} events after ${runs} runs`);
-      }
-    },
+    onStep: (step, runs) => showStatus(`minimizing: ${sizeOf(step)} events after ${runs} runs`),
   });
-  if (process.stderr.isTTY) process.stderr.write("\r\u001b[K");
+  showStatus("");
   return small?.schedule ?? schedule;
 }
 
