@@ -138,17 +138,18 @@ describe("a new schedule", () => {
     ["0 3 1-7 * */7", "both day fields", "0 3 1-7 * +*/7"],
     ["0 3 1-7 * */7", "For either", "0 3 1-7 * 0-6/7"],
     ["0 3 */2 * 1-5", "both day fields", "0 3 1-31/2 * 1-5"],
-    ["*/45 * * * * *", "gaps of 45 and 15", "@every 45s"],
-    ["0 */5 * * *", "gaps of 5 and 4", "@every 1h30m"],
   ])("refuses %s, names %s, and suggests %s", (cron, cause, instead) => {
     expect(() => parseUnambiguous(cron, "UTC", 0)).toThrow(cause);
     expect(() => parseUnambiguous(cron, "UTC", 0)).toThrow(`"${instead}"`);
     expect(() => parseUnambiguous(instead, "UTC", 0)).not.toThrow();
   });
 
-  it.each(["*/5 */8 */7 * *", "0 3 * * */2", "0-59/45 * * * *", "@hourly"])("accepts %s", (cron) => {
-    expect(() => parseUnambiguous(cron, "UTC", 0)).not.toThrow();
-  });
+  it.each(["*/5 */8 */7 * *", "0 3 * * */2", "*/45 * * * *", "@hourly", "@EVERY 1d 2H"])(
+    "accepts %s",
+    (cron) => {
+      expect(() => parseUnambiguous(cron, "UTC", 0)).not.toThrow();
+    },
+  );
 
   it.each([
     ["BST", "abbreviation"],

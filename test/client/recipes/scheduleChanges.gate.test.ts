@@ -50,6 +50,18 @@ it("gives runs of different schedules and namespaces different ids", () =>
     expect(await first.trigger()).toMatch(/^ada@manual-\d+$/);
   }));
 
+it.each([
+  ["*/45 * * * * *", true],
+  ["*/7 * * * *", true],
+  ["0 */5 * * *", true],
+  ["*/5 */8 */7 * *", false],
+  ["0-59/45 * * * *", false],
+  ["@hourly", false],
+])("warns about an uneven step in %s: %s", async (cron, isUneven) => {
+  const warnings = await withReplicas(({ a }) => a.schedule("job", cron, nothing).close());
+  expect(warnings).toEqual(isUneven ? ["QUORATE_UNEVEN_STEP"] : []);
+});
+
 it("refuses an ambiguous schedule, but lists, runs, replaces and removes one that is stored", () =>
   withReplicas(async ({ world, a, b, runs, job }) => {
     const value = { cron: "*/7 * * ? * *", timeZone: "BST" };

@@ -3,7 +3,7 @@
  * only when a schedule is registered, because an earlier release may have stored such a schedule.
  */
 import { invalidArgument, showValue } from "@quorate/base";
-import { intervalAdvice, isInterval, type NextAfter, parseCron } from "./cron.ts";
+import { isInterval, type NextAfter, parseCron } from "./cron.ts";
 
 /** `Intl` accepts Java's abbreviations, in which BST is Bangladesh. The exceptions name UTC or one country. */
 const abbreviation = /^(?!UTC|UCT|GMT|PRC|ROC|ROK)[A-Z]{3}$/i;
@@ -20,7 +20,7 @@ export function parseUnambiguous(cron: string, timeZone: string, sinceMs: number
   };
   refuse(otherDialectIn(fields));
   const nextAfter = parseCron(cron, timeZone, sinceMs);
-  refuse(dayStepIn(fields) ?? unevenStepIn(fields));
+  refuse(dayStepIn(fields));
   return nextAfter;
 }
 
@@ -77,18 +77,4 @@ function dayStepIn(fields: readonly string[]): string | undefined {
     `with the step ${step}, a crontab requires both day fields to match, and other programs only one. ` +
     `To require both, write "${both.join(" ")}". For either, write "${either.join(" ")}"`
   );
-}
-
-/** Finds a step that looks like an interval, but starts again in each minute, hour or day. */
-function unevenStepIn(fields: readonly string[]): string | undefined {
-  for (const [at, field] of fields.slice(0, -3).reverse().entries()) {
-    const count = at === 0 ? 24 : 60;
-    const step = Number(/^\*\/(\d+)$/.exec(field)?.[1] ?? 1);
-    if (count % step === 0) continue;
-    return (
-      `the step ${field} gives gaps of ${step} and ${count % step}, because ${step} does not divide ${count}. ` +
-      `${intervalAdvice}. If you want these gaps, write 0-${count - 1}/${step}`
-    );
-  }
-  return undefined;
 }

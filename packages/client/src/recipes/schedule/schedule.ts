@@ -16,6 +16,7 @@ import { checkOptions } from "../../options.ts";
 import { type RecipePorts, requireRecipeName } from "../recipe.ts";
 import { runWithLease } from "../runWithLease.ts";
 import { listSchedules, scheduleControl } from "./control.ts";
+import { unevenStepIn } from "./cron.ts";
 import { planOf, type SchedulePlan } from "./plan.ts";
 import { Registration } from "./registration.ts";
 import { runSchedule } from "./runner.ts";
@@ -40,6 +41,8 @@ export function scheduleMethods(recipePorts: RecipePorts): Pick<Cluster, "schedu
           "For another job, use another name.",
       );
     }
+    const unevenStep = unevenStepIn(cron);
+    if (unevenStep !== undefined) ports.warn("QUORATE_UNEVEN_STEP", unevenStep);
     return { ...control, ...startReplica(ports, plan, replicas) };
   }) as Cluster["schedule"];
   return {
