@@ -283,6 +283,9 @@ describe("another user's text", () => {
     expect(stdout).toContain(shown);
     expect(JSON.parse(stdout).value).toBe(text);
     expect((await quorate("get", "untrusted")).stdout).toBe(Buffer.from(text).toString("latin1"));
+    await quorate("put", "marked\u200f", "1");
+    const { stdout: key } = await quorate("list", "marked", "--keys-only");
+    expect(Buffer.from(key, "latin1").toString()).toBe("marked\u200f\n");
     expect((await quorate("get", text, "--json")).stderr).toMatch(/^[ -~]+\n$/);
   });
 

@@ -1,12 +1,17 @@
 import { escapeControls } from "@quorate/base";
 
+/** Keeps a key or value on its line. Unlike a terminal, a pipe gets the marks of direction as they are. */
+export function asField(text: string): string {
+  return text.replace(/\p{Cc}/gu, escapeControls);
+}
+
 /** Aligns columns and escapes control characters. Lines are truncated to `width` and have no trailing spaces. */
 export function textTable(
   header: readonly string[],
   rows: readonly (readonly string[])[],
   width: number = Infinity,
 ): readonly string[] {
-  const all = [header, ...rows.map((row) => row.map(escapeControls))];
+  const all = [header, ...rows.map((row) => row.map(asField))];
   const widths = header.map((_, column) => Math.max(...all.map((row) => (row[column] ?? "").length)));
   return all.map((row) =>
     row

@@ -7,13 +7,21 @@ const logger = new Logger("Quorate");
 
 export function logFailure(summary: string, error: unknown): void {
   const { message = error } = (error ?? {}) as { message?: unknown };
-  logger.error(`${summary}: ${typeof message === "string" ? message : inspect(message)}`, inspect(error));
+  const details = inspect(error).split("\n").map(escaped).join("\n  ");
+  logger.error(escaped(`${summary}: ${typeof message === "string" ? message : inspect(message)}`), details);
+}
+
+/** Nest prints text as it is, so a message body in an error could control the terminal or forge a line. */
+function escaped(text: string): string {
+  return text.replace(
+    /[\p{Cc}\p{Bidi_Control}]/gu,
+    (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, "0")}`,
+  );
 }
 
 function line(fields: object, message: string): string {
-  return Object.keys(fields).length === 0
-    ? message
-    : `${message} ${inspect(fields, { breakLength: Infinity })}`;
+  const hasFields = Object.keys(fields).length > 0;
+  return escaped(hasFields ? `${message} ${inspect(fields, { breakLength: Infinity })}` : message);
 }
 
 export const clusterLogger: NonNullable<ConnectOptions["logger"]> = {

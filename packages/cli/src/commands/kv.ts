@@ -1,6 +1,6 @@
 import { isUtf8 } from "node:buffer";
 import { createReadStream } from "node:fs";
-import { decodeText, errorText, escapeControls, QuorateError } from "@quorate/base";
+import { decodeText, errorText, QuorateError } from "@quorate/base";
 import type {
   ChangeEvent,
   KeySet,
@@ -23,6 +23,7 @@ import {
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
 import { choiceOption, durationOption, integerOption, limitOption, textOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
+import { asField } from "../textTable.ts";
 import { connectionOptions, withCluster, withFencedCluster } from "./connection.ts";
 import { formatOfNewValue, noteType, valueAsLine, valueIn } from "./values.ts";
 
@@ -201,7 +202,7 @@ export function pageAsJson(page: Page, keysOnly: boolean): object {
 
 /** Formats the key and value as one tab-separated line, with control characters escaped. */
 export function pairAsLine(pair: KeyValue, keysOnly: boolean): string {
-  const key = escapeControls(pair.key);
+  const key = asField(pair.key);
   if (keysOnly) return key;
   return `${key}\t${valueAsLine(pair.value)}`;
 }
@@ -234,7 +235,7 @@ export async function runWatch(positionals: readonly string[], options: ParsedOp
 
 /** Formats an event as its revision, kind, key and value (if it has a value), separated by tabs. */
 function eventAsLine(event: ChangeEvent): string {
-  const what = event.kind === "put" ? pairAsLine(event.entry, false) : escapeControls(event.key);
+  const what = event.kind === "put" ? pairAsLine(event.entry, false) : asField(event.key);
   return `${event.revision}\t${event.kind}\t${what}`;
 }
 
@@ -314,7 +315,7 @@ function resultAsJson(result: OpResult): object {
 /** Formats the result of a read, a sequential put or an increment, one key or number per line. */
 function resultAsLines({ key, value, entry, entries, previous, count, results }: OpResult): string[] {
   if (results !== undefined) return results.flatMap(resultAsLines);
-  if (key !== undefined || value !== undefined) return [escapeControls(key ?? String(value))];
+  if (key !== undefined || value !== undefined) return [asField(key ?? String(value))];
   const lines = [entries ?? entry ?? previous ?? []].flat().map((pair) => pairAsLine(pair, false));
   return count === undefined ? lines : [...lines, String(count)];
 }

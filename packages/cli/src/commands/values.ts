@@ -1,10 +1,11 @@
 /** Converts between the store's values and the input and output of commands, without changing a value's type. */
 import { isUtf8 } from "node:buffer";
-import { decodeText, escapeControls, isBytes } from "@quorate/base";
+import { decodeText, isBytes } from "@quorate/base";
 import type { Value } from "@quorate/client";
 import { FormattedValue } from "@quorate/client/internal";
 import { type Format, jsonProblem } from "@quorate/protocol";
 import { UsageError } from "../errors.ts";
+import { asField } from "../textTable.ts";
 
 /** Returns the format for a new value. It is JSON only if the value then reads back as the same text. */
 export function formatOfNewValue(input: Buffer): Format {
@@ -58,7 +59,7 @@ export function valueAsLine(value: unknown): string {
     const characters = Buffer.from(value).toString("latin1");
     return `b"${characters.replace(/[^ -~]|["\\]/g, escapeByte)}"`;
   }
-  return escapeControls(JSON.stringify(value));
+  return asField(JSON.stringify(value));
 }
 
 /** If the field `name` holds bytes, encodes it as base64 and adds `format: "bytes"`. */
