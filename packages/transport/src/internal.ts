@@ -4,10 +4,12 @@ export { listenError } from "./network/address.ts";
 export { authenticate } from "./websocket/authentication.ts";
 export {
   commonNameOf,
+  decodePem,
   isSignedBy,
   nodeIdsOf,
   nodeUri,
   parseCertificates,
+  privateKeyOf,
   shortFingerprint,
 } from "./websocket/certificates.ts";
 export { CredentialStore } from "./websocket/credentials.ts";

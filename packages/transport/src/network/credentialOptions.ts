@@ -19,9 +19,9 @@ export interface TlsOptions {
   readonly key?: string | Uint8Array | undefined;
   readonly keyFile?: string | undefined;
   /**
-   * The trusted certificate authorities. If this option is set, a node requires authentication and accepts any node
-   * certificate or client certificate that these authorities signed. Without this option, only server certificates are
-   * verified, against the authorities that Node.js trusts by default.
+   * The trusted root certificates. If this option is set, a node requires authentication and accepts any node
+   * certificate or client certificate whose chain ends at one of them. Without this option, only server certificates
+   * are verified, against the authorities that Node.js trusts by default.
    */
   readonly ca?: string | Uint8Array | undefined;
   readonly caFile?: string | undefined;
@@ -34,7 +34,10 @@ export interface CredentialOptions {
    * common.
    */
   readonly secret?: string | readonly string[] | undefined;
-  /** A file with one peer secret on each line. It is reloaded when it changes. */
+  /**
+   * A file with one peer secret on each line. It is reloaded when it changes. As in `secret`, lines are trimmed, and
+   * those that start with `#` are comments.
+   */
   readonly secretFile?: string | undefined;
   /** Certificates for `wss://` addresses. */
   readonly tls?: TlsOptions | undefined;

@@ -3,8 +3,8 @@
  * certificate identifies a user by its common name. The two identities are in different fields, so a user cannot
  * impersonate a node by choosing a particular name.
  */
-import { X509Certificate } from "node:crypto";
-import { showTime } from "@quorate/base";
+import { createPrivateKey, X509Certificate } from "node:crypto";
+import { decodeText, errorText, invalidArgument, showTime } from "@quorate/base";
 
 export function nodeUri(nodeId: string): string {
   return `urn:quorate:node:${nodeId}`;
@@ -27,13 +27,65 @@ export function commonNameOf(certificate: X509Certificate): string | undefined {
   return typeof name === "string" ? name : undefined;
 }
 
+const convertBinary = "Convert a binary file, such as DER or PKCS #12, with openssl";
+
+/** `what` starts the message of the `INVALID_ARGUMENT` error. */
+export function decodePem(bytes: Uint8Array, what: string): string {
+  try {
+    return decodeText(bytes, what);
+  } catch {
+    throw invalidArgument(`${what} is not PEM text with the encoding UTF-8. ${convertBinary}.`);
+  }
+}
+
+/** OpenSSL skips or rejects a block that has indented or empty lines. */
+function trimLines(pem: string): string {
+  return pem
+    .split(/[\r\n]/)
+    .map((line) => line.trim())
+    .filter((line) => line !== "")
+    .join("\n");
+}
+
+function parseBlock<Parsed>(what: string, parse: () => Parsed): Parsed {
+  try {
+    return parse();
+  } catch (error) {
+    throw new Error(`${what} is incomplete or damaged, or has lost its line breaks (${errorText(error)})`);
+  }
+}
+
 /** Parses a PEM bundle and drops duplicates. Throws if the bundle is empty or if a certificate is incomplete. */
 export function parseCertificates(pem: string): readonly X509Certificate[] {
   const begin = "-----BEGIN CERTIFICATE-----";
-  const blocks = pem.split(begin).slice(1);
-  if (blocks.length === 0) throw new Error("it contains no PEM certificate");
-  const certificates = blocks.map((block) => new X509Certificate(begin + block));
+  const blocks = trimLines(pem).split(begin).slice(1);
+  if (blocks.length < (pem.match(/-END [\w ]*CERTIFICATE-/g)?.length ?? 0)) {
+    throw new Error(`a certificate does not start with ${begin}`);
+  }
+  if (blocks.length === 0) throw new Error(`it contains no PEM certificate. ${convertBinary}`);
+  const certificates = blocks.map((block, at) =>
+    parseBlock(`certificate ${at + 1}`, () => new X509Certificate(begin + block)),
+  );
   return [...new Map(certificates.map((each) => [each.fingerprint256, each])).values()];
+}
+
+/** Returns the PEM block of the private key. Throws unless it is the key of `certificate`. */
+export function privateKeyOf(certificate: X509Certificate, pem: string): string {
+  if (/BEGIN ENCRYPTED|Proc-Type: 4,ENCRYPTED/.test(pem)) {
+    throw new Error('it is encrypted. Remove its passphrase with "openssl pkey"');
+  }
+  const [block] =
+    /-----BEGIN [A-Z ]*PRIVATE KEY-----[^-]*(-----END [A-Z ]*-----)?/.exec(trimLines(pem)) ?? [];
+  if (block === undefined) throw new Error(`it contains no PEM private key. ${convertBinary}`);
+  // OpenSSL compares only a key and a certificate of the same algorithm.
+  if (certificate.checkPrivateKey(parseBlock("the key", () => createPrivateKey(block)))) return block;
+  throw new Error(
+    `it is not the key of the certificate ${showName(certificate)}, which is first in its chain`,
+  );
+}
+
+export function showName(certificate: X509Certificate): string {
+  return JSON.stringify(commonNameOf(certificate) ?? shortFingerprint(certificate));
 }
 
 /** Returns the first 16 hexadecimal digits of the SHA-256 fingerprint, for display. */
@@ -53,8 +105,7 @@ export function expiryWarning(
   // A short-lived certificate is normally renewed when a third of its lifetime remains.
   const warningMs = Math.min(expiryWarningMs, (expiresMs - Date.parse(certificate.validFrom)) / 4);
   if (expiresMs - nowMs >= warningMs) return undefined;
-  const name = JSON.stringify(commonNameOf(certificate) ?? shortFingerprint(certificate));
-  const subject = `The ${kind === "own" ? "TLS" : "CA"} certificate ${name}`;
+  const subject = `The ${kind === "own" ? "TLS" : "CA"} certificate ${showName(certificate)}`;
   const remedy =
     kind === "own"
       ? 'Renew it, for example with "quorate cert renew".'

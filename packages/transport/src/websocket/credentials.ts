@@ -6,6 +6,7 @@ import { resolve } from "node:path";
 import { createSecureContext, type SecureContext, type SecureContextOptions } from "node:tls";
 import {
   type Cancel,
+  decodeText,
   errorText,
   invalidArgument,
   type Logger,
@@ -17,7 +18,16 @@ import {
 import { parseOptions } from "@quorate/base/options";
 import { maxSecrets } from "../limits.ts";
 import { type CredentialOptions, type CredentialSettings, tlsOptions } from "../network/credentialOptions.ts";
-import { expiryWarning, nodeIdsOf, nodeUri, parseCertificates, shortFingerprint } from "./certificates.ts";
+import {
+  decodePem,
+  expiryWarning,
+  nodeIdsOf,
+  nodeUri,
+  parseCertificates,
+  privateKeyOf,
+  shortFingerprint,
+  showName,
+} from "./certificates.ts";
 
 /** One consistent version of the credentials. */
 export interface Credentials {
@@ -206,9 +216,10 @@ function source(
   file: string | undefined,
   variable: string,
 ): () => string | undefined {
+  const decode = name.startsWith("tls.") ? decodePem : decodeText;
   if (file === undefined) {
     // Copy the value, because the caller may clear its key buffer.
-    const text = ArrayBuffer.isView(value) ? Buffer.from(value).toString() : value;
+    const text = ArrayBuffer.isView(value) ? decode(value, name) : value;
     if (text !== undefined && typeof text !== "string") throw invalidArgument(`${name} must be a string.`);
     return () => text;
   }
@@ -219,24 +230,27 @@ function source(
   let piped: string | undefined;
   return () => {
     if (piped !== undefined) return piped;
-    try {
-      // Without `bigint`, the `stat` of a pipe breaks how Node.js resolves linked modules (nodejs/node#51142).
-      const stats = statSync(path, { bigint: true });
-      if (stats.size <= maxFileBytes) {
-        const text = readFileSync(path, "utf8");
-        if (!stats.isFile()) piped = text; // A pipe can be read only once.
-        return text;
-      }
-    } catch (error) {
-      throw unreadableCredential(option, error);
-    }
-    throw invalidArgument(`The file that ${option} names is larger than ${maxFileBytes} bytes.`);
+    const { bytes, isFile } = readCredential(path, option);
+    const text = decode(bytes, `The file that ${option} names`);
+    if (!isFile) piped = text; // A pipe can be read only once.
+    return text;
   };
+}
+
+function readCredential(path: string, option: string): { bytes: Uint8Array; isFile: boolean } {
+  try {
+    // Without `bigint`, the `stat` of a pipe breaks how Node.js resolves linked modules (nodejs/node#51142).
+    const stats = statSync(path, { bigint: true });
+    if (stats.size <= maxFileBytes) return { bytes: readFileSync(path), isFile: stats.isFile() };
+  } catch (error) {
+    throw unreadableCredential(option, error);
+  }
+  throw invalidArgument(`The file that ${option} names is larger than ${maxFileBytes} bytes.`);
 }
 
 function parse(texts: Texts, nodeId: string | undefined, insecure: boolean): Credentials {
   const secrets = texts.secret === undefined ? [] : parseSecrets(texts.secret);
-  const token = texts.token?.trim();
+  const token = texts.token === undefined ? undefined : linesOf(texts.token, "token").join("\n");
   if (token !== undefined && secrets.length > 0) {
     throw invalidArgument("A token and a secret cannot be used together.");
   }
@@ -248,10 +262,17 @@ function parse(texts: Texts, nodeId: string | undefined, insecure: boolean): Cre
     throw invalidArgument("tls.cert and tls.key must be set together.");
   }
   if (key === "") throw invalidArgument("tls.key is empty.");
-  const pem = { cert, key, ca, secureOptions };
-  const [certificate, ...intermediates] =
-    cert === undefined ? [] : checked("tls.cert", () => parseCertificates(cert));
+  const chain = cert === undefined ? [] : checked("tls.cert", () => parseCertificates(cert));
+  const [certificate, ...intermediates] = chain;
   const authorities = ca === undefined ? [] : checked("tls.ca", () => parseCertificates(ca));
+  for (const authority of authorities) requireRoot(authority);
+  // OpenSSL gets what was parsed, because it silently skips a block that does not start on its own line.
+  const pem = {
+    cert: cert && chain.join(""),
+    key: certificate && key && checked("tls.key", () => privateKeyOf(certificate, key)),
+    ca: ca && authorities.join(""),
+    secureOptions,
+  };
   const verifiesCallers = cert !== undefined && ca !== undefined && (secrets.length > 0 || !insecure);
   const requiresNodeCertificate = verifiesCallers && secrets.length === 0;
   if (certificate !== undefined) checkCertificate(certificate, nodeId, requiresNodeCertificate);
@@ -269,14 +290,49 @@ function parse(texts: Texts, nodeId: string | undefined, insecure: boolean): Cre
   };
 }
 
+/** Lines that their author cannot have meant as a credential. Others could guess some of them. */
+const mistakes: readonly (readonly [RegExp, string])[] = [
+  [/\s#|^(\/\/|;|--)\s/, "contains a comment. Put a comment on its own line, and start it with #"],
+  [/[\p{Cc}\p{Cf}]/u, "contains an invisible character. Remove it, and use the encoding UTF-8"],
+  [/^["'`‘“].*["'`’”]$/, "is in quotes. Remove them"],
+  [/^(export )?([A-Z_]{4,}|[a-z_]{4,}) *(=[^=]|: )/, "has the form NAME=value. Keep only the value"],
+  [/^\$(\(.*\)|\{.*\}|[A-Z_]+)$/, "is a variable or a command that no shell has expanded. Use its value"],
+];
+
+/** Returns the trimmed lines that are neither empty nor comments. An error never quotes a line. */
+function linesOf(text: string, what: string): readonly string[] {
+  const lines = text.split(/\r\n?|\n/).flatMap((untrimmed, at) => {
+    const line = untrimmed.trim();
+    if (line === "" || line.startsWith("#")) return [];
+    const mistake = mistakes.find(([pattern]) => pattern.test(line));
+    if (mistake !== undefined) throw invalidArgument(`Line ${at + 1} of the ${what} ${mistake[1]}.`);
+    return [line];
+  });
+  if (lines.length > 0 || text.trim() === "") return lines;
+  throw invalidArgument(`The ${what} has only comments. Use a ${what} that does not start with #.`);
+}
+
 function parseSecrets(text: string): readonly string[] {
-  const secrets = text.split(/\r?\n/).filter((line) => line.trim() !== "");
+  const secrets = linesOf(text, "peer secret");
   if (secrets.length > maxSecrets) {
     throw invalidArgument(`There are ${secrets.length} peer secrets, but the limit is ${maxSecrets}.`);
   }
   const length = secrets.length === 0 ? 0 : Math.min(...secrets.map((secret) => secret.length));
   if (length >= minSecretLength) return secrets;
   throw invalidArgument(`The peer secret has ${length} characters, but needs at least ${minSecretLength}.`);
+}
+
+/**
+ * OpenSSL trusts only a chain that ends at a self-signed certificate. An intermediate CA therefore admits nobody
+ * without its root, and with its root, it also admits what other intermediates have signed.
+ */
+function requireRoot(authority: X509Certificate): void {
+  if (authority.subject === authority.issuer && authority.verify(authority.publicKey)) return;
+  throw invalidArgument(
+    `tls.ca must contain only root certificates, but ${showName(authority)} is not self-signed. ` +
+      "A root admits what any of its intermediate CAs has signed, so give the cluster its own root, " +
+      "or use a peer secret without tls.ca on the nodes. Append an intermediate CA to tls.cert.",
+  );
 }
 
 function checkCertificate(
