@@ -10,6 +10,7 @@ import { nodeOptions } from "../../packages/cli/src/node/options.ts";
 import { addressIn } from "../../packages/cli/src/optionValues.ts";
 import { parseInvocation } from "../../packages/cli/src/program.ts";
 import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
+import { certificate, key } from "../transport/certificates.ts";
 
 const hidden = "73519046";
 const pem = `-----BEGIN PRIVATE KEY-----\n${hidden}\n-----END PRIVATE KEY-----\n`;
@@ -113,9 +114,20 @@ describe("the command line", () => {
     if (flag !== "token-file") await expectHidden(() => nodeOptions({ ...node, [flag]: pem }, {}), message);
   });
 
-  it.each(["source-ca", "source-cert", "source-key", "source-password-file"])("hides --%s", (flag) =>
-    expectHidden(() => runImport(["etcd", "host:1"], { [flag]: pem }), new RegExp(`--${flag} .*ENOENT`)),
-  );
+  it.each(["source-ca", "source-cert", "source-key", "source-password-file"])("hides --%s", async (flag) => {
+    const file = `${temporaryDirectory()}/pem`;
+    writeFileSync(file, certificate + key);
+    const run = (path: string) =>
+      runImport(["etcd", "host:1"], {
+        "source-cert": file,
+        "source-key": file,
+        "source-user": "a",
+        [flag]: path,
+      });
+    await expectHidden(() => run(pem), new RegExp(`--${flag} .*ENOENT`));
+    writeFileSync(`${file}.utf16`, `\ufeff${pem}`, "utf16le");
+    await expectHidden(() => run(`${file}.utf16`), new RegExp(`--${flag} .*UTF-8`));
+  });
 
   it.each([
     [["get", "k", `--token=${hidden}`]],

@@ -73,7 +73,8 @@ it("uses mutual TLS and a password, and reports what it cannot copy", async () =
   const directory = temporaryDirectory();
   const authority = await issueAuthority(1);
   const pair = await issueCertificate(authority, { kind: "node", name: "a", hosts: ["127.0.0.1"] }, 1);
-  const [ca, cert, key, password] = [authority.cert, pair.cert, pair.key, "secret\n"].map((content, n) => {
+  const contents = [authority.cert, pair.cert, pair.key, "\ufeffsecret\r\n"];
+  const [ca, cert, key, password] = contents.map((content, n) => {
     writeFileSync(`${directory}/${n}`, content);
     return `${directory}/${n}`;
   });

@@ -1,8 +1,9 @@
 /** Parses the options of `quorate import etcd`, and prints its report. */
 
 import { readFileSync } from "node:fs";
-import { escapeControls, unreadableCredential } from "@quorate/base";
+import { decodeText, errorText, escapeControls, unreadableCredential } from "@quorate/base";
 import { byteStringOf, bytesOf, textOfByteString } from "@quorate/protocol";
+import { decodePem, parseCertificates, privateKeyOf } from "@quorate/transport/internal";
 import { exitCodes, UsageError } from "../../errors.ts";
 import { Interruption } from "../../lease/interruption.ts";
 import type { OptionName } from "../../optionTable.ts";
@@ -50,20 +51,41 @@ function fileOption(given: ParsedOptions, name: OptionName): Buffer | null {
   }
 }
 
+function pemOption<Parsed>(
+  given: ParsedOptions,
+  name: OptionName,
+  parse: (pem: string) => Parsed,
+): Parsed | null {
+  const file = fileOption(given, name);
+  if (file === null) return null;
+  const pem = decodePem(file, `The file that --${name} names`);
+  try {
+    return parse(pem);
+  } catch (error) {
+    throw new UsageError(`--${name} is invalid: ${errorText(error)}.`);
+  }
+}
+
+function tlsFiles(given: ParsedOptions): NonNullable<SourceOptions["tls"]> {
+  if ((given["source-cert"] === undefined) !== (given["source-key"] === undefined)) {
+    throw new UsageError("--source-cert and --source-key must be used together.");
+  }
+  const authorities = pemOption(given, "source-ca", parseCertificates);
+  const chain = pemOption(given, "source-cert", parseCertificates);
+  return {
+    ca: authorities && Buffer.from(authorities.join("")),
+    cert: chain && Buffer.from(chain.join("")),
+    key: chain && pemOption(given, "source-key", (pem) => Buffer.from(privateKeyOf(chain[0]!, pem))),
+  };
+}
+
 function serverOf(endpoint: string, given: ParsedOptions): Pick<SourceOptions, "address" | "tls"> {
   const [, scheme, address] = /^(?:(https?):\/\/)?([^/@,?#\s]+:\d+)\/?$/.exec(endpoint) ?? [];
   // The message omits the endpoint, which could contain a password.
   if (address === undefined || !URL.canParse(`http://${address}`)) {
     throw new UsageError("ENDPOINT must be one address: http://host:port, https://host:port or host:port.");
   }
-  const tls = {
-    ca: fileOption(given, "source-ca"),
-    cert: fileOption(given, "source-cert"),
-    key: fileOption(given, "source-key"),
-  };
-  if ((tls.cert === null) !== (tls.key === null)) {
-    throw new UsageError("--source-cert and --source-key must be used together.");
-  }
+  const tls = tlsFiles(given);
   const hasFiles = (tls.ca ?? tls.cert) !== null;
   if (hasFiles && scheme === "http") {
     throw new UsageError("--source-ca and --source-cert require an https:// endpoint.");
@@ -76,7 +98,9 @@ function userOf(given: ParsedOptions): SourceOptions["user"] {
   const file = fileOption(given, "source-password-file");
   if (name === undefined && file === null) return undefined;
   if (name === undefined) throw new UsageError("--source-password-file requires --source-user.");
-  const password = file?.toString().replace(/\r?\n$/, "") ?? process.env.ETCDCTL_PASSWORD;
+  const text = file && decodeText(file, "The file that --source-password-file names");
+  // A password of etcd may start or end with a space.
+  const password = text?.replace(/[\r\n]+$/, "") ?? process.env.ETCDCTL_PASSWORD;
   if (!password) {
     throw new UsageError("--source-user requires a password in --source-password-file or ETCDCTL_PASSWORD.");
   }
