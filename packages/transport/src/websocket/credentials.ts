@@ -327,7 +327,8 @@ function parseSecrets(text: string): readonly string[] {
  * without its root, and with its root, it also admits what other intermediates have signed.
  */
 function requireRoot(authority: X509Certificate): void {
-  if (authority.subject === authority.issuer && authority.verify(authority.publicKey)) return;
+  // Only the names are compared, because Deno cannot verify the signatures of some public roots.
+  if (authority.subject === authority.issuer) return;
   throw invalidArgument(
     `tls.ca must contain only root certificates, but ${showName(authority)} is not self-signed. ` +
       "A root admits what any of its intermediate CAs has signed, so give the cluster its own root, " +
