@@ -10,6 +10,7 @@ export const connection: readonly OptionName[] = [
   "timeout",
   "json",
   "token-file",
+  "allow-plaintext-token",
   "secret-file",
   "tls-ca",
   "tls-cert",

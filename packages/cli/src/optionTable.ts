@@ -2,6 +2,7 @@
 
 const definitions = {
   all: { about: "select every key, in place of a prefix" },
+  "allow-plaintext-token": { about: "send the token to other machines without TLS" },
   at: {
     value: "TIME",
     about: "show only who held the lease at this time, such as 03:00 or 2030-01-31T03:00Z",

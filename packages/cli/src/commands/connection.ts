@@ -44,6 +44,7 @@ export function connectionOptions(
     ...(listed && { endpoints: listed }),
     secretFile: credentialFile(options, "secret-file", {}),
     tokenFile: credentialFile(options, "token-file", {}),
+    ...(options["allow-plaintext-token"] && { allowPlaintextToken: true }),
     tls: tls && { certFile: textOption(options, "tls-cert") },
   });
   const endpoints = given.map((each) => addressIn(each, "--endpoints", tls !== undefined));

@@ -18,6 +18,7 @@ const connectionOptionNames: readonly OptionName[] = [
   "timeout",
   "secret-file",
   "token-file",
+  "allow-plaintext-token",
   "tls-ca",
   "tls-cert",
   "tls-key",

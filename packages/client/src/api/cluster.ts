@@ -532,8 +532,8 @@ export type Environment = Readonly<Record<string, string | undefined>>;
 export interface ConnectEnvironmentOptions extends Partial<ConnectOptions> {
   /**
    * The variables, usually `process.env`. The client reads `QUORATE_ENDPOINTS`, `QUORATE_TLS_CA`, `QUORATE_TLS_CERT`,
-   * `QUORATE_TLS_KEY`, and the first of `QUORATE_TOKEN_FILE`, `QUORATE_TOKEN`, `QUORATE_SECRET_FILE` and
-   * `QUORATE_SECRET`. An option that is set takes precedence over its variable.
+   * `QUORATE_TLS_KEY`, `QUORATE_ALLOW_PLAINTEXT_TOKEN`, and the first of `QUORATE_TOKEN_FILE`, `QUORATE_TOKEN`,
+   * `QUORATE_SECRET_FILE` and `QUORATE_SECRET`. An option that is set takes precedence over its variable.
    */
   readonly env: Environment;
 }

@@ -44,13 +44,15 @@ export interface CredentialOptions {
 }
 
 export interface TokenOptions {
-  /**
-   * A user's token. It is sent as plain text to each node that is dialled, so use `wss://` if others can read the
-   * traffic or listen at a member's address.
-   */
+  /** A user's token. It is sent only to `wss://` and loopback addresses, unless `allowPlaintextToken` is set. */
   readonly token?: string | undefined;
   /** A file that contains the token. It is read again for each new connection. */
   readonly tokenFile?: string | undefined;
+  /**
+   * Also sends the token to `ws://` addresses of other machines. Whoever can read the traffic, or listen at a member's
+   * address, can then use the token. Default: false.
+   */
+  readonly allowPlaintextToken?: boolean | undefined;
 }
 
 export interface CredentialSettings extends CredentialOptions, TokenOptions {

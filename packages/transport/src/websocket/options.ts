@@ -54,18 +54,20 @@ export interface WebSocketNetworkOptions extends CredentialSettings {
 
 type Defaulted =
   | "allowedHosts"
+  | "allowPlaintextToken"
   | "expectsTls"
   | "maxFrameBytes"
   | "maxConnections"
   | "pingIntervalMs"
   | "handshakeTimeoutMs"
   | "closeTimeoutMs";
-type Settings = Omit<WebSocketNetworkOptions, keyof CredentialSettings | "logger">;
+type Settings = Omit<WebSocketNetworkOptions, Exclude<keyof CredentialSettings, Defaulted> | "logger">;
 
 const durationMs = integer(10, 600_000);
 
 const networkOptions: OptionSet<Settings, Defaulted> = optionSet({
   allowedHosts: withDefault(allowedHosts, []),
+  allowPlaintextToken: withDefault(boolean, false),
   expectsTls: withDefault(boolean, false),
   denied: callback,
   maxFrameBytes: withDefault(integer(1_024, maxFrameBytes), maxFrameBytes),
