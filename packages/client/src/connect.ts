@@ -14,7 +14,8 @@ import { processLifeline } from "./session/lifeline.ts";
  * request.
  *
  * Call `close()` to end the client's session. A script can use `await using` instead. Throws `INVALID_ARGUMENT` if an
- * option is invalid, or if `env` has an unknown, empty or malformed `QUORATE_*` variable.
+ * option is invalid, if `env` has an unknown, empty or malformed `QUORATE_*` variable, or if an endpoint needs
+ * `allowPlaintextToken`.
  *
  * @example
  * ```js
@@ -35,12 +36,14 @@ export function connect(given: ConnectOptions | ConnectEnvironmentOptions): Clus
 /** Like `connect`, for the packages of Quorate, which need the whole client. See `ClusterOptions.fence`. */
 export function openClient(given: ConnectOptions | ConnectEnvironmentOptions, fence?: Fence): ClientCluster {
   const options: ConnectOptions & PortOptions = withEnvironment(given);
-  const { secret, secretFile, token, tokenFile, tls } = checkOptions("connect", options);
+  const { secret, secretFile, token, tokenFile, allowPlaintextToken, tls } = checkOptions("connect", options);
   const logger = guardLogger(options.logger);
   const resolved = resolveClientOptions(options);
   const expectsTls = resolved.endpoints.every((endpoint) => endpoint.startsWith("wss:"));
   const network: Network & Partial<WebSocketNetwork> =
-    options.network ?? websocketNetwork({ logger, secret, secretFile, token, tokenFile, tls, expectsTls });
+    options.network ??
+    websocketNetwork({ logger, secret, secretFile, token, tokenFile, allowPlaintextToken, tls, expectsTls });
+  for (const endpoint of resolved.endpoints) network.checkTokenAddress?.(endpoint);
   const { clock = systemClock(), random = systemRandom() } = options;
   return createCluster(
     {

@@ -14,6 +14,7 @@ import {
   ConnectionRefusedError,
   type DialOptions,
   type Hello,
+  invalidArgument,
   onAbort,
   QuorateError,
   timers,
@@ -73,6 +74,7 @@ export async function dialWebSocket(
   checkHello(hello);
   options.credentials.reload();
   const credentials = options.credentials.current;
+  checkTokenAddress(address, options);
   const agent = createAgent(address, hello, credentials, options.expectsTls, (host, settings, done) => {
     isResolving = true;
     lookupFor(dialOptions)(host, settings, (...result) => {
@@ -105,6 +107,22 @@ export async function dialWebSocket(
     timers.clearTimeout(timer);
     removeListener();
   }
+}
+
+/** Throws `INVALID_ARGUMENT` if a dial would send a token to another machine in plain text, without permission. */
+export function checkTokenAddress(address: string, options: ResolvedOptions): void {
+  if (options.credentials.current.token === undefined || options.allowPlaintextToken) return;
+  if (!isExposed(address)) return;
+  throw invalidArgument(
+    `${address} would get the token in plain text. Use TLS and a wss:// address. ` +
+      "If you trust the network, set allowPlaintextToken or QUORATE_ALLOW_PLAINTEXT_TOKEN=true.",
+  );
+}
+
+/** Returns true if other machines may be able to read the traffic to `address`. */
+function isExposed(address: string): boolean {
+  const { secure, host } = parseAddress(address);
+  return !secure && !isLoopback(host);
 }
 
 function lookupFor({ rotation }: DialOptions): LookupFunction {
@@ -153,23 +171,15 @@ function createAgent(
   });
 }
 
-/**
- * A random mask prevents an intercepting proxy from mistaking a payload for HTTP (RFC 6455 §10.3). Such a proxy cannot
- * read TLS or loopback traffic, so TLS and loopback connections use a mask of zero. With a zero mask, neither side has
- * to copy the payload or mask each byte.
- */
-function needsRandomMask(address: string): boolean {
-  const { secure, host } = parseAddress(address);
-  return !secure && !isLoopback(host);
-}
-
 function upgrade(attempt: Attempt, proofInput: ProofInput | undefined): Promise<Dialled> {
   const { address, hello, options, keepAlive, signal } = attempt;
   return new Promise((resolve, reject) => {
     const webSocket = new (webSocketClass())(address, {
       headers: { ...helloToHeaders(hello), ...credentialHeaders(attempt.credentials, proofInput) },
       ...socketSettings(options),
-      ...(needsRandomMask(address) ? {} : { generateMask: (mask: Buffer) => mask.fill(0) }),
+      // A random mask prevents an intercepting proxy from mistaking a payload for HTTP (RFC 6455 §10.3). Connections
+      // that no such proxy can read use a mask of zero, so neither side has to copy the payload or mask each byte.
+      ...(isExposed(address) ? {} : { generateMask: (mask: Buffer) => mask.fill(0) }),
       agent: attempt.agent,
       followRedirects: false,
     });

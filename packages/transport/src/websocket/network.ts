@@ -1,7 +1,7 @@
 import type { Network } from "@quorate/base";
 import { KeepAlive } from "./channel.ts";
 import type { CredentialStatus, CredentialStore } from "./credentials.ts";
-import { dialWebSocket } from "./dial.ts";
+import { checkTokenAddress, dialWebSocket } from "./dial.ts";
 import { resolveOptions, type WebSocketNetworkOptions } from "./options.ts";
 import { webSocketClass } from "./runtime.ts";
 
@@ -9,6 +9,8 @@ export interface WebSocketNetwork extends Network {
   credentialStatus(): CredentialStatus;
   /** The credential store, which other listeners of the same node can share. */
   readonly credentials: CredentialStore;
+  /** Throws `INVALID_ARGUMENT` if `dial` would refuse to send the token to `address`. */
+  checkTokenAddress(address: string): void;
 }
 
 /**
@@ -28,6 +30,7 @@ export function websocketNetwork(options: WebSocketNetworkOptions = {}): WebSock
   return {
     credentialStatus: () => resolved.credentials.status(),
     credentials: resolved.credentials,
+    checkTokenAddress: (address) => checkTokenAddress(address, resolved),
     dial: (address, hello, dialOptions) => dialWebSocket(address, hello, dialOptions, resolved, keepAlive),
     // A client never listens, so it does not load the server.
     listen: async (address, accept) =>
