@@ -6,13 +6,12 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "@quorate/client";
 
-const { QUORATE_SECRET: secret, QUORATE_TOKEN: token, QUORATE_TLS_CA: caFile } = process.env;
-const { kv } = connect({ endpoints: process.argv.slice(2), secret, token, tls: caFile && { caFile } });
+const { kv } = connect({ endpoints: process.argv.slice(2), env: process.env });
 process.stdin.on("end", () => process.exit()).resume();
 for (;;) {
   const startMs = performance.now();
   const outcome = await kv.increment("counter").then(
-    ({ value }) => ({ value }),
+    (value) => ({ value }),
     (error) => ({ error: `${error.code}: ${error.message}` }),
   );
   console.log(JSON.stringify({ ...outcome, durationMs: Math.round(performance.now() - startMs) }));

@@ -51,7 +51,10 @@ async function startClient(scheme = "ws"): Promise<readonly Increment[]> {
   const token = await host.run(
     "kubectl exec quorate-0 -- quorate user add counter --roles counter 2>/dev/null",
   );
-  const variables = [`QUORATE_TOKEN=${token}`, ...(scheme === "wss" ? ["QUORATE_TLS_CA=certs/ca.crt"] : [])];
+  const variables = [
+    `QUORATE_TOKEN=${token}`,
+    scheme === "wss" ? "QUORATE_TLS_CA=certs/ca.crt" : "QUORATE_ALLOW_PLAINTEXT_TOKEN=true",
+  ];
   const increments = startCounter(host, variables, endpointsOf("quorate", "quorate", scheme));
   await expectWrites(increments, "at first");
   return increments;
