@@ -10,6 +10,18 @@ x-environment: &environment
 x-node: &node
   build: { context: .., dockerfile: deploy/Dockerfile }
   restart: unless-stopped
+  # Docker's restart policy cannot exclude exit codes, so the container outlives a node that needs an operator.
+  entrypoint: [env]
+  command:
+    - sh
+    - -c
+    - |
+      trap 'kill $$!; wait $$!; exit $$?' TERM INT
+      quorate node & wait $$!
+      code=$$?
+      case $$code in 2 | 6 | 70) ;; *) exit $$code ;; esac
+      echo "The node exited with code $$code. Fix the cause, and then restart this container." >&2
+      sleep infinity & wait $$!
   stop_grace_period: 30s
   read_only: true
   tmpfs: [/tmp]
