@@ -30,6 +30,13 @@ it("renders the same manifests each time, without a Secret, a hook or a claim of
   );
 });
 
+it("keeps the backup job unless it is turned off, and lets it send a plain token only without TLS", async () => {
+  expect(await render(secret)).toContain("QUORATE_ALLOW_PLAINTEXT_TOKEN");
+  expect(await render(secret, "backup.enabled=true")).toContain("kind: CronJob");
+  expect(await render(secret, "backup.enabled=false")).not.toContain("kind: CronJob");
+  expect(await render('tlsSecret="certificates"')).not.toContain("PLAINTEXT");
+});
+
 it.each([
   "boostrap=false",
   'bootstrap="no"',

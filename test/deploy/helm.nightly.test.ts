@@ -73,6 +73,7 @@ async function runRelease(
   tool: Tool,
   namespace: string,
   dir: string,
+  addressOf: (pod: string) => string,
 ): Promise<void> {
   const containerOf = async (object: string, path: string): Promise<Container> =>
     JSON.parse(
@@ -80,17 +81,16 @@ async function runRelease(
     );
   const node = await containerOf("statefulset/quorate", ".spec");
   const backup = await containerOf("cronjob/quorate-backup", ".spec.jobTemplate.spec");
-  writeFileSync(
-    `${dir}/hosts`,
-    pods.map((pod) => `${network.addressOf(pod)} ${hostOf(pod, namespace)}\n`).join(""),
-  );
+  writeFileSync(`${dir}/hosts`, pods.map((pod) => `${addressOf(pod)} ${hostOf(pod, namespace)}\n`).join(""));
   const inPod = (pod: string, { env, command }: Container, override = command): readonly string[] => {
     mkdirSync(`${dir}/${pod}`, { recursive: true });
-    const words = [...env.map(({ name, value = pod }) => `${name}=${value}`), ...override].map((word) =>
-      word
-        .replace("$(QUORATE_ID)", pod)
-        .replace("/var/lib/quorate", `${dir}/${pod}`)
-        .replace("/etc/quorate", pod === "switch" ? `${dir}/job` : `${dir}/secret`),
+    const fields: Record<string, string> = { QUORATE_ID: pod, POD_IPS: addressOf(pod) };
+    const words = [...env.map(({ name, value = fields[name] }) => `${name}=${value}`), ...override].map(
+      (word) =>
+        word
+          .replace("$(QUORATE_ID)", pod)
+          .replace("/var/lib/quorate", `${dir}/${pod}`)
+          .replace("/etc/quorate", pod === "switch" ? `${dir}/job` : `${dir}/secret`),
     );
     return network.on(pod)([
       "unshare",
@@ -105,7 +105,7 @@ async function runRelease(
   // Like the kubelet, the probe uses the pod's address, sends no credentials and verifies no certificate.
   const probe = (pod: string, { httpGet: { scheme, path } }: Probe): Promise<string> =>
     tool(
-      `curl -ks --noproxy * -o /dev/null -w %{http_code} ${scheme}://${network.addressOf(pod)}:7101${path}`,
+      `curl -ks --noproxy * -o /dev/null -w %{http_code} ${scheme}://${addressOf(pod).replace(/.*:.*/, "[$&]")}:7101${path}`,
     );
 
   const [first, ...others] = pods;
@@ -166,11 +166,41 @@ async function checkNetworkPolicy(tool: Tool, install: string): Promise<void> {
   expect(await tool("kubectl -n plain get networkpolicies -o name")).toBe("");
 }
 
+/** The hosts exist only as objects. The scheduler gets pods with the labels and constraints of the chart's pods. */
+async function checkSpread(network: NamespaceNetwork, tool: Tool, dir: string): Promise<void> {
+  const { metadata, spec } = JSON.parse(
+    await tool("kubectl -n plain get statefulset/quorate -o jsonpath={.spec.template}"),
+  );
+  const hosts = Object.entries({ a: 9, full: 0, tainted: 9 }).map(([name, room]) => ({
+    kind: "Node",
+    metadata: { name, labels: { "kubernetes.io/hostname": name } },
+    status: { allocatable: { pods: room } },
+  }));
+  const { topologySpreadConstraints } = spec;
+  const waiting = pods.map((name) => ({
+    kind: "Pod",
+    metadata: { name, labels: metadata.labels },
+    spec: { topologySpreadConstraints, containers: [{ name, image: "none" }] },
+  }));
+  const items = [{ kind: "ServiceAccount", metadata: { name: "default" } }, ...hosts, ...waiting];
+  writeFileSync(`${dir}/items`, items.map((item) => JSON.stringify({ apiVersion: "v1", ...item })).join(""));
+  await tool(`kubectl -n plain create -f ${dir}/items`);
+  const places = async (): Promise<string[]> => {
+    const path = "{.items[*].spec.nodeName},{.items[*].status.conditions[0].reason}";
+    return (await tool(`kubectl -n plain get pods -o jsonpath=${path}`)).match(/\w+/g)?.sort() ?? [];
+  };
+  await tool("kubectl taint nodes a full node.kubernetes.io/not-ready-");
+  start(network.on("switch")(["kube-scheduler", `--kubeconfig=${dir}/config`, "--secure-port=0"]));
+  await expect.poll(places, patiently).toEqual(["Unschedulable", "Unschedulable", "a"]);
+  await tool('kubectl patch node full --subresource status -p {"status":{"allocatable":{"pods":9}}}');
+  await expect.poll(places, patiently).toEqual(["a", expect.stringMatching(/^(a|full)$/), "full"]);
+}
+
 function hostOf(pod: string, namespace: string): string {
   return `${pod}.quorate.${namespace}.svc.cluster.local`;
 }
 
-it("the chart installs, bootstraps and takes backups, with a secret and with mutual TLS", {
+it("the chart installs, bootstraps and takes backups, with a secret on IPv4 and mutual TLS on IPv6", {
   timeout: 600_000,
 }, async ({ skip }) => {
   const missing = missingRequirement(["helm", "kubectl", "kube-apiserver", "etcd", "ip", "curl"], true);
@@ -181,15 +211,22 @@ it("the chart installs, bootstraps and takes backups, with a secret and with mut
   const tool = await startApiServer(network, dir);
   const install = `helm upgrade --install quorate ${chart} --create-namespace --reuse-values --set backup.keep=2`;
 
-  await tool(`${install} -n plain --set existingSecret=peers`);
+  const notes = await tool(`${install} -n plain --set existingSecret=peers`);
+  expect(notes).toMatch(/No backup is taken until .*Tokens are readable .* backup job/s);
   await checkNetworkPolicy(tool, install);
+  await checkSpread(network, tool, dir);
   mkdirSync(`${dir}/plain/secret`, { recursive: true });
   writeFileSync(`${dir}/plain/secret/secret`, "a secret for all pods");
-  await runRelease(network, tool, "plain", `${dir}/plain`);
+  await runRelease(network, tool, "plain", `${dir}/plain`, (pod) => network.addressOf(pod));
 
-  await tool(`${install} -n tls --set tlsSecret=certificates`);
+  expect(await tool(`${install} -n tls --set tlsSecret=certificates`)).not.toContain("readable");
   for (const args of [["ca"], ["node", ...pods.map((pod) => `${pod}=${hostOf(pod, "tls")}`)]]) {
     await run(["quorate", "cert", ...args, "--certs-dir", `${dir}/tls/secret`]);
   }
-  await runRelease(network, tool, "tls", `${dir}/tls`);
+  const ipv6Of = (host: string): string => `fd77::${[...pods, "switch"].indexOf(host) + 1}`;
+  for (const host of [...pods, "switch"]) {
+    const device = host === "switch" ? "bridge" : "eth0";
+    await run(network.on(host)(["ip", "addr", "add", `${ipv6Of(host)}/64`, "dev", device, "nodad"]));
+  }
+  await runRelease(network, tool, "tls", `${dir}/tls`, ipv6Of);
 });

@@ -4,4 +4,5 @@ description: A Quorate cluster for leader election, locks and coordination
 type: application
 version: 0.2.0
 appVersion: 0.2.0
-kubeVersion: ">=1.25.0-0"
+# Earlier versions ignore nodeTaintsPolicy.
+kubeVersion: ">=1.26.0-0"

@@ -55,9 +55,15 @@ networkPolicy:
 extraEnv: []
 podAnnotations: {}
 priorityClassName: ""
-# A constraint without a labelSelector counts the nodes of this release.
+# A constraint without a labelSelector counts the nodes of this release. By default, two pods share a host only if
+# each host that they tolerate already has one.
 topologySpreadConstraints:
-  - { topologyKey: kubernetes.io/hostname, maxSkew: 1, whenUnsatisfiable: ScheduleAnyway }
+  - {
+      topologyKey: kubernetes.io/hostname,
+      maxSkew: 1,
+      whenUnsatisfiable: DoNotSchedule,
+      nodeTaintsPolicy: Honor,
+    }
   - { topologyKey: topology.kubernetes.io/zone, maxSkew: 1, whenUnsatisfiable: ScheduleAnyway }
 # The backup and maintenance pods get only its nodeAffinity. A podAntiAffinity between the nodes selects the labels
 # app.kubernetes.io/name: quorate and app.kubernetes.io/instance: RELEASE.
@@ -79,9 +85,9 @@ securityContext:
   readOnlyRootFilesystem: true
   capabilities: { drop: [ALL] }
 
-# The job needs a volume claim and a token. See "Set up backups" in deploy/kubernetes.md.
+# No backup is taken until you create a volume claim and a token. See "Set up backups" in deploy/kubernetes.md.
+# Until then, each run of the job fails. To remove the job, set backup.enabled to false.
 backup:
-  enabled: true
   # A Secret whose key "token" holds the token of a user with the role "backup". The default is the name of the CronJob.
   tokenSecret: ""
   schedule: "17 * * * *"

@@ -23,11 +23,18 @@ spec:
       {{- include "quorate.container" . | nindent 6 }}
         - { name: credentials, mountPath: /etc/quorate, readOnly: true }
       resources: {{ include "quorate.setEntries" .Values.resources }}
-      command: [quorate, node]
+      command:
+        - sh
+        - -c
+        # [::] also accepts IPv4, but a kernel without IPv6 cannot listen there.
+        - |
+          case $POD_IPS in *:*) QUORATE_LISTEN=$(echo "$QUORATE_LISTEN" | sed 's|//0.0.0.0:|//[::]:|') ;; esac
+          exec quorate node
       ports: [{ name: quorate, containerPort: 7101 }]
       # QUORATE_ID must come first, because other variables refer to it.
       env:
         - { name: QUORATE_ID, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+        - { name: POD_IPS, valueFrom: { fieldRef: { fieldPath: status.podIPs } } }
         - { name: QUORATE_PEERS, value: {{ include "quorate.peers" . | quote }} }
         - { name: QUORATE_LISTEN, value: "{{ include "quorate.scheme" . }}://0.0.0.0:7101" }
         - { name: QUORATE_DATA_DIR, value: /var/lib/quorate/data }

@@ -57,6 +57,9 @@ app.kubernetes.io/instance: {{ (first .).Release.Name | quote }}
 {{- coalesce .Values.tlsSecret .Values.existingSecret | required (printf "The nodes need a peer secret. Create it once, and then set existingSecret=%s:\n\n  %s" $name $create) -}}
 {{- end -}}
 
+{{/* The job exists by default, because an upgrade must not remove it from a release that relies on that default. */}}
+{{- define "quorate.hasBackupJob" -}}{{ if ne (toJson .Values.backup.enabled) "false" }}true{{ end }}{{- end -}}
+
 {{- define "quorate.backupSecret" -}}
 {{ .Values.backup.tokenSecret | default (printf "%s-backup" (include "quorate.name" .)) }}
 {{- end -}}

@@ -1,4 +1,4 @@
-{{- if .Values.backup.enabled }}
+{{- if include "quorate.hasBackupJob" . }}
 {{- /*
 The volume claim is not part of the chart. Most storage classes bind a claim at its first use, so helm --wait would wait
 for the first backup.
@@ -57,6 +57,12 @@ spec:
                     echo 'See "Set up backups" in deploy/kubernetes.md.' >&2
                     exit 1
                   fi
+                  {{- if not .Values.tlsSecret }}
+                  # An image of 0.1.0 needs no permission, and would refuse the variable.
+                  if quorate snapshot save --help | grep -q allow-plaintext-token; then
+                    export QUORATE_ALLOW_PLAINTEXT_TOKEN=true
+                  fi
+                  {{- end }}
                   cd /var/lib/quorate
                   rm -f ./*.partial
                   quorate snapshot save "$(date -u +%Y-%m-%dT%H%M%SZ).snapshot"
