@@ -141,6 +141,7 @@ describe("unauthenticated connections", () => {
   it("cannot start many requests by pipelining", async () => {
     let calls = 0;
     const { port } = await listen({
+      insecure: true,
       routes: () =>
         new Promise(() => {
           calls += 1;

@@ -76,9 +76,9 @@ export type Caller = {
   | { readonly kind: "token"; readonly token: string }
   /** The caller holds a verified client certificate with this common name. */
   | { readonly kind: "certificate"; readonly name: string }
-  /** The caller has no credential, and the listener requires one. */
-  | { readonly kind: "anonymous" }
-  /** The caller has no credential, and the listener requires none. */
+  /** The caller has no credential, and the listener requires one. `reason` is set if only this caller needs one. */
+  | { readonly kind: "anonymous"; readonly reason?: string }
+  /** The caller has no credential, and needs none. */
   | { readonly kind: "open" }
 );
 

@@ -178,7 +178,7 @@ export class NodeRoutes {
     const guard = node.sources.server.access.authenticate(request.caller);
     if ("code" in guard) {
       if (guard.code === "STARTING") return textResponse(503, guard.reason);
-      return textResponse(401, `${guard.reason} Send the header Authorization: Bearer TOKEN.`);
+      return textResponse(401, `${guard.reason}\nSend the header Authorization: Bearer TOKEN.`);
     }
     const lacking = guard.lacks(route.access);
     if (lacking !== undefined) {

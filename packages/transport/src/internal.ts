@@ -1,6 +1,7 @@
 /** Internals for other Quorate packages. */
 export * from "./links.ts";
 export { listenError } from "./network/address.ts";
+export { type AccountPolicy, accountPolicy } from "./websocket/accountPolicy.ts";
 export { authenticate } from "./websocket/authentication.ts";
 export {
   commonNameOf,

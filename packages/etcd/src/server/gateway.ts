@@ -52,7 +52,7 @@ export function serveHttp(
   const refusal = hostPolicy(request.headers);
   if (refusal !== undefined) {
     recordRefusal({ kind: "anonymous", address: socket.remoteAddress }, refusal.reason);
-    respondError(response, new EtcdError(7, refusal.reason));
+    respondError(response, new EtcdError(codes.permissionDenied, refusal.reason));
   } else if (url === "/metrics" && request.method === "GET") {
     serveMetrics(connection, request, response).catch(connection.failed);
   } else if (url === "/version") {
@@ -84,7 +84,10 @@ function callerOf({ ports }: Connection, { headers }: Request): Caller {
 
 async function serveMetrics(connection: Connection, request: Request, response: Response): Promise<void> {
   const { routes, services, socket, attribute } = connection.ports;
-  const caller = callerOf(connection, request);
+  const sender = callerOf(connection, request);
+  // As on the native port, every local account may read the metrics of a node without credentials.
+  const isOtherAccount = sender.kind === "anonymous" && sender.reason !== undefined;
+  const caller: Caller = isOtherAccount ? { kind: "open", address: sender.address } : sender;
   const closed = new AbortController();
   // A pipelined response does not close with its connection, but a call does.
   const call = { close: () => void (connection.calls.delete(call) && closed.abort()) };

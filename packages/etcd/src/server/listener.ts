@@ -11,7 +11,9 @@ import { createServer as createTlsServer, Server as TlsServer } from "node:tls";
 import { type Cancel, holdingTimers, type Logger, sleep, timers } from "@quorate/base";
 import { revokedDrainMs } from "@quorate/protocol";
 import {
+  type AccountPolicy,
   type Address,
+  accountPolicy,
   authenticate,
   type CredentialStore,
   formatAddress,
@@ -34,6 +36,7 @@ import { PacedSocket, Pacer } from "./pacing.ts";
 export interface ListenerOptions {
   readonly address: Address;
   readonly credentials: CredentialStore;
+  readonly insecure: boolean | undefined;
   readonly allowedHosts: readonly string[];
   readonly maxConnections: number;
   /** The HTTP routes of the native port. Only `/metrics` is served. */
@@ -58,6 +61,7 @@ export class EtcdListener {
   readonly #connections = new Map<Duplex, Connection>();
   readonly #unpaid = new Set<Charge>();
   readonly #hostPolicy: HostPolicy;
+  readonly #accountPolicy: AccountPolicy | undefined;
   #services: Services | undefined;
   #stopReloading: Cancel | undefined;
 
@@ -80,6 +84,7 @@ export class EtcdListener {
     this.#server.on("connection", (socket) => this.#budget.add(socket));
     this.#server.on("tlsClientError", (_error, socket: Socket) => socket.destroy());
     this.#hostPolicy = hostPolicy(address, options);
+    this.#accountPolicy = credentials.current.verifiesCallers ? undefined : accountPolicy(address, options);
     serveRequests(this.#http, maxPipelinedRequests, (request, response) => {
       const connection = this.#connections.get(request.socket);
       if (connection === undefined || connection.ports.socket.destroyed) return;
@@ -146,6 +151,12 @@ export class EtcdListener {
   }
 
   #accept(socket: Socket, isHttp2: boolean): void {
+    if (this.#accountPolicy === undefined) this.#open(socket, isHttp2, undefined);
+    else void this.#accountPolicy(socket).then((restriction) => this.#open(socket, isHttp2, restriction));
+  }
+
+  /** `restriction` is the result of the account policy. */
+  #open(socket: Socket, isHttp2: boolean, restriction: string | undefined): void {
     if (this.#services === undefined || socket.destroyed) {
       socket.destroy();
       return;
@@ -159,7 +170,7 @@ export class EtcdListener {
     const connection: Connection = new Connection({
       socket,
       services: this.#services,
-      identify: this.#identifier(socket),
+      identify: this.#identifier(socket, restriction),
       hostPolicy: this.#hostPolicy,
       routes: this.#options.routes,
       unpaid: this.#unpaid,
@@ -181,7 +192,7 @@ export class EtcdListener {
    * Returns a function that identifies the caller on `socket`. The function caches its last result, because checking a
    * certificate takes longer than serving most calls.
    */
-  #identifier(socket: Socket): ConnectionPorts["identify"] {
+  #identifier(socket: Socket, restriction: string | undefined): ConnectionPorts["identify"] {
     let last:
       | { key: string; credentials: unknown; caller: ReturnType<ConnectionPorts["identify"]> }
       | undefined;
@@ -193,7 +204,8 @@ export class EtcdListener {
       // way, and a password is not a token.
       const authorization =
         token && !/^Basic /i.test(token) ? token.replace(/^(Bearer )?/i, "Bearer ") : undefined;
-      const { caller } = authenticate({ socket, headers: { authorization, host, origin } }, credentials);
+      const headers = { authorization, host, origin };
+      const { caller } = authenticate({ socket, headers }, credentials, { restriction });
       // If the native port requires client certificates, treat a caller without credentials as anonymous. This keeps
       // the caller from using a plaintext etcd port to bypass that requirement.
       const isAnonymous = caller.kind === "open" && credentials.verifiesCallers;

@@ -108,15 +108,7 @@ export class Services {
       });
     }
     const guard = await this.#guardOf(caller);
-    if (guard === undefined) {
-      throw etcdError(
-        caller.kind === "token"
-          ? "invalidToken"
-          : caller.kind === "anonymous"
-            ? "noUser"
-            : "permissionDenied",
-      );
-    }
+    if (guard === undefined) throw refusalOf(caller);
     if (this.#isClosed) throw etcdError("stopped");
     if (wouldMissChanges()) throw this.#refuseWatch(call, openedMs);
     const handler = handlerOf(method, new Context(this.backend, this.#shared, guard, call), call);
@@ -194,6 +186,14 @@ export class Services {
       else if (method === "Watch") call.end(etcdError("timedOut"));
     }
   }
+}
+
+function refusalOf(caller: Caller): EtcdError {
+  if (caller.kind === "token") return etcdError("invalidToken");
+  if (caller.kind !== "anonymous") return etcdError("permissionDenied");
+  return caller.reason === undefined
+    ? etcdError("noUser")
+    : new EtcdError(codes.permissionDenied, caller.reason);
 }
 
 function isAuthEnabled(backend: Backend, caller: Caller): boolean {

@@ -43,6 +43,7 @@ export async function openEtcdPort(
   const listener = new EtcdListener({
     address: listen,
     credentials,
+    insecure: options.insecure,
     allowedHosts,
     maxConnections,
     routes,

@@ -18,6 +18,14 @@ export interface Authentication {
   readonly trustAnchors: readonly string[];
 }
 
+/** What the listener knows about a caller apart from its request. */
+export interface Findings {
+  /** The peer secret that the caller has proven. */
+  readonly secret?: string | undefined;
+  /** The result of the `AccountPolicy`. */
+  readonly restriction?: string | undefined;
+}
+
 /**
  * Identifies the caller. If it presents several credentials, a secret takes precedence over a token, and a token takes
  * precedence over a certificate.
@@ -25,7 +33,7 @@ export interface Authentication {
 export function authenticate(
   request: Pick<IncomingMessage, "socket" | "headers">,
   credentials: Credentials,
-  provenSecret?: string,
+  { secret: provenSecret, restriction }: Findings = {},
 ): Authentication {
   const { socket, headers } = request;
   const address = socket.remoteAddress;
@@ -45,6 +53,9 @@ export function authenticate(
     if (node !== undefined) return { caller: { kind: "peer", node, address }, nodeIds, trustAnchors };
     const name = commonNameOf(certificate);
     if (name !== undefined) return { caller: { kind: "certificate", name, address }, nodeIds, trustAnchors };
+  }
+  if (restriction !== undefined) {
+    return { caller: { kind: "anonymous", reason: restriction, address }, nodeIds, trustAnchors: [] };
   }
   const kind = requiresAuthentication(credentials, isSecure) ? "anonymous" : "open";
   return { caller: { kind, address }, nodeIds, trustAnchors: [] };

@@ -9,6 +9,7 @@ import { types } from "node:util";
 import { type Caller, type Logger, microtask, type Refusal } from "@quorate/base";
 import { asText } from "../codec/fields.ts";
 import { maxReasonLength } from "../limits.ts";
+import type { AccountPolicy } from "./accountPolicy.ts";
 import { authenticate } from "./authentication.ts";
 import type { CredentialStore } from "./credentials.ts";
 import { type Challenges, challengeHeader, headerOf, refusalHeader } from "./handshake.ts";
@@ -67,6 +68,13 @@ interface HttpOptions {
   readonly logger: Logger;
 }
 
+interface Policies {
+  readonly host: HostPolicy;
+  readonly account: AccountPolicy | undefined;
+}
+
+/** Monitoring usually runs under an account of its own, so the account policy does not apply to these paths. */
+const monitoringPaths: ReadonlySet<string | undefined> = new Set(["/healthz", "/readyz", "/metrics"]);
 const textContentType = "text/plain; charset=utf-8";
 /** Node.js drops further headers from a request, but still obeys them. */
 const maxHeadersCount = 128;
@@ -130,15 +138,15 @@ export class HttpHandler {
   readonly #options: HttpOptions;
   readonly #challenges: Challenges;
   readonly #budget: SocketBudget;
-  readonly #hostPolicy: HostPolicy;
+  readonly #policies: Policies;
   #longPolls = 0;
   #protectedResponses = 0;
 
-  constructor(options: HttpOptions, challenges: Challenges, budget: SocketBudget, hostPolicy: HostPolicy) {
+  constructor(options: HttpOptions, challenges: Challenges, budget: SocketBudget, policies: Policies) {
     this.#options = options;
     this.#challenges = challenges;
     this.#budget = budget;
-    this.#hostPolicy = hostPolicy;
+    this.#policies = policies;
   }
 
   /** Never rejects. */
@@ -146,7 +154,14 @@ export class HttpHandler {
     request.resume(); // Discards the body.
     try {
       response.setHeader("connection", "close");
-      const result = await this.#route(request, response);
+      const url = URL.parse(request.url ?? "/", "http://node");
+      let restriction: string | undefined;
+      if (this.#policies.account !== undefined && !monitoringPaths.has(url?.pathname)) {
+        restriction = await this.#policies.account(request.socket);
+        // A route relies on the `close` event of the response, which may be over.
+        if (request.socket.destroyed) return;
+      }
+      const result = await this.#route(request, response, url, restriction);
       // Until the client reads the body, the socket holds one copy of it, and TLS holds another.
       response.once("close", this.#budget.hold(request.socket, 2 * result.body.length));
       end(response, result);
@@ -157,11 +172,15 @@ export class HttpHandler {
     }
   }
 
-  #route(request: IncomingMessage, response: ServerResponse): HttpResponse | Promise<HttpResponse> {
+  #route(
+    request: IncomingMessage,
+    response: ServerResponse,
+    url: URL | null,
+    restriction: string | undefined,
+  ): HttpResponse | Promise<HttpResponse> {
     const { credentials, routes } = this.#options;
-    const url = URL.parse(request.url ?? "/", "http://node");
     const isShared = url !== null && this.#share(request, response, url.pathname);
-    const refusal = this.#hostPolicy(request.headers);
+    const refusal = this.#policies.host(request.headers);
     if (refusal !== undefined) return this.#deny(request, refusal.reason);
     if (credentials.current.secrets.length > 0 && headerOf(request.headers, challengeHeader) !== undefined) {
       if (response.shouldKeepAlive) response.setHeader("connection", "keep-alive");
@@ -181,7 +200,7 @@ export class HttpHandler {
     }
     const closed = new AbortController();
     response.once("close", () => closed.abort());
-    const { caller, trustAnchors } = authenticate(request, credentials.current);
+    const { caller, trustAnchors } = authenticate(request, credentials.current, { restriction });
     const disconnect = (): void => void response.destroy();
     response.once("close", credentials.onRevoked(trustAnchors, disconnect));
     let isAuthenticated = false;

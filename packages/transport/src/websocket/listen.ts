@@ -1,9 +1,9 @@
 /**
  * The WebSocket listener and its HTTP server.
  *
- * The listener accepts or refuses a connection based only on its request headers. It checks the credentials before it
- * checks the hello. Until a connection is accepted, the listener parses only HTTP, within size and time limits. The
- * listener answers input that is not valid HTTP with a short error response.
+ * The listener accepts or refuses a connection based only on its request headers and its local account. It checks the
+ * credentials before it checks the hello. Until a connection is accepted, the listener parses only HTTP, within size
+ * and time limits. The listener answers input that is not valid HTTP with a short error response.
  */
 import { createServer, type IncomingMessage, type Server, type ServerOptions } from "node:http";
 import { createServer as createSecureServer, Server as SecureServer } from "node:https";
@@ -23,7 +23,8 @@ import { WebSocketServer } from "ws";
 import { peerRole } from "../codec/hello.ts";
 import { type Address, formatAddress, listenError, parseAddress } from "../network/address.ts";
 import { checkHello, validateHello } from "../network/helloFields.ts";
-import { anonymousReason, authenticate, validatePeer } from "./authentication.ts";
+import { type AccountPolicy, accountPolicy } from "./accountPolicy.ts";
+import { anonymousReason, authenticate, type Findings, validatePeer } from "./authentication.ts";
 import type { KeepAlive } from "./channel.ts";
 import { WebSocketChannel } from "./channel.ts";
 import type { Credentials } from "./credentials.ts";
@@ -81,6 +82,7 @@ class WebSocketListener implements Listener {
   readonly #channels = new Set<WebSocketChannel>();
   readonly #budget: SocketBudget;
   readonly #hostPolicy: HostPolicy;
+  readonly #accountPolicy: AccountPolicy | undefined;
   #address = "";
   #stopReloading: Cancel | undefined;
   #closed: Promise<void> | undefined;
@@ -94,16 +96,18 @@ class WebSocketListener implements Listener {
     if (this.#server instanceof SecureServer) limitHandshakes(this.#server, options.handshakeTimeoutMs);
     this.#budget = new SocketBudget(options.maxConnections, wanted.secure);
     this.#hostPolicy = hostPolicy(wanted, options);
-    const http = new HttpHandler(options, this.#challenges, this.#budget, this.#hostPolicy);
+    this.#accountPolicy = accountPolicy(wanted, options);
+    const policies = { host: this.#hostPolicy, account: this.#accountPolicy };
+    const http = new HttpHandler(options, this.#challenges, this.#budget, policies);
     this.#server.prependListener("connection", () => options.credentials.reload(reloadIntervalMs));
     this.#server.on("connection", (socket) => this.#budget.add(socket));
     serveRequests(this.#server, 1, (request, response) => void http.handle(request, response));
-    this.#server.on("upgrade", (request, socket, head) => {
+    this.#server.on("upgrade", async (request, socket, head) => {
       try {
         if (mayBeChunked(request)) {
           respondAndClose(socket, 400, "Send fewer than 128 headers, and no chunked body.");
         } else {
-          this.#upgrade(request, socket, head);
+          await this.#upgrade(request, socket, head);
         }
       } catch (error) {
         options.logger.error({ err: error }, "An upgrade handler failed.");
@@ -175,8 +179,14 @@ class WebSocketListener implements Listener {
     }
   }
 
-  #upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
-    const admission = this.#validate(request);
+  async #upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): Promise<void> {
+    let restriction: string | undefined;
+    if (this.#accountPolicy !== undefined) {
+      socket.on("error", () => socket.destroy()); // The HTTP server has removed its own error listener.
+      restriction = await this.#accountPolicy(request.socket);
+      if (socket.destroyed) return;
+    }
+    const admission = this.#validate(request, restriction);
     if (admission.kind === "refuse") {
       const { code, reason } = admission.refusal;
       this.#options.logger.debug(
@@ -207,13 +217,14 @@ class WebSocketListener implements Listener {
     });
   }
 
-  #validate(request: IncomingMessage): Admission {
+  /** `restriction` is the result of the account policy. */
+  #validate(request: IncomingMessage, restriction: string | undefined): Admission {
     if (this.#closed !== undefined) return refused(503, "CLOSING", "This node is closing.");
     const refusal = this.#hostPolicy(request.headers);
     if (refusal !== undefined) return this.#deny(request, 403, refusal.code, refusal.reason);
     const hello = headersToHello(request.headers);
     const proofs = headerOf(request.headers, proofHeader);
-    if (proofs === undefined) return this.#admit(request, hello, undefined);
+    if (proofs === undefined) return this.#admit(request, hello, { restriction });
     const challenge = headerOf(request.headers, challengeHeader) ?? "";
     const proofInput = { challenge, nonce: headerOf(request.headers, nonceHeader) ?? "", hello };
     const secret = provenSecret(this.#options.credentials.current.secrets, proofInput, proofs);
@@ -226,7 +237,7 @@ class WebSocketListener implements Listener {
         "The challenge has expired, was already used, or came from another node.",
       );
     }
-    const admission = this.#admit(request, hello, secret);
+    const admission = this.#admit(request, hello, { secret });
     const response =
       admission.kind === "accept"
         ? { ...proofInput, answer: admission.hello }
@@ -234,12 +245,13 @@ class WebSocketListener implements Listener {
     return { ...admission, headers: { [proofHeader]: prove(secret, response) } };
   }
 
-  /** `secret` is the peer secret that the caller has proven, if any. */
-  #admit(request: IncomingMessage, hello: Hello, secret: string | undefined): Admission {
-    const authentication = authenticate(request, this.#options.credentials.current, secret);
+  #admit(request: IncomingMessage, hello: Hello, findings: Findings): Admission {
+    const authentication = authenticate(request, this.#options.credentials.current, findings);
     const { caller, trustAnchors } = authentication;
     if (caller.kind === "anonymous") {
-      return this.#deny(request, 401, "UNAUTHENTICATED", anonymousReason(request));
+      const reason = caller.reason ?? anonymousReason(request);
+      this.#options.denied(caller, reason);
+      return refused(401, "UNAUTHENTICATED", reason);
     }
     const notPeer = hello.role === peerRole ? validatePeer(authentication, hello.node) : undefined;
     if (notPeer !== undefined) return this.#deny(request, 403, "NOT_PEER", notPeer);

@@ -81,6 +81,7 @@ const networkOptions: OptionSet<Settings, Defaulted> = optionSet({
 
 export type ResolvedOptions = Parsed<Settings, Defaulted | "denied"> & {
   readonly credentials: CredentialStore;
+  readonly insecure: boolean | undefined;
   readonly logger: Logger;
 };
 
@@ -109,5 +110,6 @@ export function resolveOptions(options: WebSocketNetworkOptions): ResolvedOption
   const { secret, secretFile, token, tokenFile, tls, nodeId, insecure, logger: given, ...settings } = options;
   const logger = guardLogger(given);
   const parsed = parseOptions(networkOptions, settings, "websocketNetwork()");
-  return Object.freeze({ denied() {}, ...parsed, credentials: new CredentialStore(options, logger), logger });
+  const credentials = new CredentialStore(options, logger);
+  return Object.freeze({ denied() {}, ...parsed, credentials, insecure, logger });
 }

@@ -1,6 +1,6 @@
 /** Maps credentials to users, and notifies each caller's `Guard` when users or roles change. */
 import { timingSafeEqual } from "node:crypto";
-import { type Caller, hasFullAccess, type Refusal } from "@quorate/base";
+import type { Caller, Refusal } from "@quorate/base";
 import { bytesOf, type Principal, parseToken } from "@quorate/protocol";
 import { hashSecret } from "@quorate/transport/links";
 import { type AccessState, userOf } from "../../machine/index.ts";
@@ -27,7 +27,9 @@ export class AccessControl {
   authenticate(caller: Caller): Guard | Refusal {
     if (caller.kind === "token") return this.#byToken(caller, caller.token);
     if (caller.kind === "certificate") return this.#byCertificate(caller, caller.name);
-    if (!hasFullAccess(caller)) return this.#refuse(caller, "This node requires a credential.");
+    if (caller.kind === "anonymous") {
+      return this.#refuse(caller, caller.reason ?? "This node requires a credential.");
+    }
     const { kind, ...node } = caller;
     return new Guard(this.#ports, { via: kind, ...node }, undefined, this.accounts.node);
   }

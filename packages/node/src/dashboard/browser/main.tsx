@@ -27,7 +27,9 @@ function App() {
   useEffect(() => {
     if (data?.isStale) findCurrentNode();
   }, [data]);
-  if (error?.status === 401 || error?.status === 403) return <SignIn />;
+  if (error?.status === 401 || error?.status === 403) {
+    return <SignIn reason={error.message.split("\n")[0]!} />;
+  }
   return data ? (
     <Dashboard status={data} outage={error?.message} />
   ) : (
@@ -35,7 +37,7 @@ function App() {
   );
 }
 
-function SignIn() {
+function SignIn({ reason }: { reason: string }) {
   const input = useRef<HTMLInputElement>(null);
   const submit = (event: Event): void => {
     event.preventDefault();
@@ -44,6 +46,7 @@ function SignIn() {
   return (
     <form class="card sign-in" onSubmit={submit}>
       <h1>Quorate</h1>
+      {!storedToken() && <p class="muted">{reason}</p>}
       <label for="token">Token</label>
       <input id="token" ref={input} type="password" required pattern="[ -~]+" autocomplete="off" />
       {storedToken() && (
