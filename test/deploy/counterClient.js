@@ -10,7 +10,7 @@ const { kv } = connect({ endpoints: process.argv.slice(2), env: process.env });
 process.stdin.on("end", () => process.exit()).resume();
 for (;;) {
   const startMs = performance.now();
-  const outcome = await kv.increment("counter").then(
+  const outcome = await kv.increment("app/counter").then(
     (value) => ({ value }),
     (error) => ({ error: `${error.code}: ${error.message}` }),
   );

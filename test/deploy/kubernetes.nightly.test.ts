@@ -47,7 +47,7 @@ function endpointsOf(name: string, service: string, scheme = "ws"): string[] {
 
 /** Starts a client of the chart's cluster, with a token as an application has. */
 async function startClient(scheme = "ws"): Promise<readonly Increment[]> {
-  await quorate("role add counter --write counter");
+  await quorate("role add counter --write app/");
   const token = await host.run(
     "kubectl exec quorate-0 -- quorate user add counter --roles counter 2>/dev/null",
   );
@@ -289,7 +289,7 @@ describe("the chart", () => {
     await runbook("Restore a backup", [0]);
     await runbook("Copy a backup", [1]);
     await runbook("Restore a backup", [1, 2, 3]);
-    expect(await quorate("list --keys-only")).toBe("counter");
+    expect(await quorate("list --keys-only")).toBe("app/counter");
     expect(await expectWritesAgain(increments)).toBeGreaterThan(acknowledged);
     await runbook("Set up backups", [0]);
     await runbook("Copy a backup", [0]);

@@ -181,7 +181,7 @@ it("a failed run can be retried by its writers, and its alarm ends then", async 
     ["read", 403],
     ["write", 200],
   ] as const) {
-    await cluster.roles.add(access, { [access]: ["s"] });
+    await cluster.roles.add(access, { [access]: [""] });
     const token = await cluster.users.add(access, { roles: [access] });
     const { rows } = await get<Page<RunRow>>("runs?prefix=s%23", token);
     expect(rows).toMatchObject([{ id, mayRetry: access === "write" }]);

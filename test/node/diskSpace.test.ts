@@ -197,7 +197,7 @@ describe("a cluster with a small disk", () => {
       await n3.volume.leaveFree(300 * KiB);
       await world.sleep(1_500);
       const data = new Uint8Array(4 * KiB);
-      const prefixes = Array.from({ length: 32 }, (_, at) => String(at).padEnd(200, "x"));
+      const prefixes = Array.from({ length: 32 }, (_, at) => String(at).padEnd(200, "/"));
       for (const send of [
         () => app.lease.acquire("new", { data }),
         () => lease.proclaim(data),

@@ -15,7 +15,7 @@ import {
 import { hashSecret } from "@quorate/transport/client";
 import type { ClusterRoles, ClusterUsers, Permissions } from "./api/access.ts";
 import type { RequestOptions } from "./api/types.ts";
-import { refusePattern } from "./encoding/keys.ts";
+import { refusePattern, requireSeparator } from "./encoding/keys.ts";
 import { checkOptions } from "./options.ts";
 import { type RequestPorts, reading, runCall, unexpectedResponse } from "./rpc/retry.ts";
 import { errorOfResult, type Writer } from "./session/writer.ts";
@@ -133,7 +133,11 @@ async function change(
 
 function permissionsOf(given: Permissions): Permission[] {
   return (["read", "write"] as const).flatMap((access) =>
-    arrayOf(given[access], access).map((prefix) => ({ prefix: prefixOf(prefix), access })),
+    arrayOf(given[access], access).map((text) => {
+      const prefix = prefixOf(text);
+      requireSeparator("role", text);
+      return { prefix, access };
+    }),
   );
 }
 

@@ -3,6 +3,7 @@ import { invalidArgument, isRecord } from "@quorate/base";
 import { recipeRoot } from "@quorate/protocol";
 import type { Namespace, PrefixedNamespace } from "./api/cluster.ts";
 import type { LeaseInfo, LeaseStore } from "./api/lease.ts";
+import { requireSeparator } from "./encoding/keys.ts";
 import { mapAsync } from "./iterators.ts";
 import { KeyPrefix, prefixedStore } from "./kv/prefixedStore.ts";
 import type { NamespacePorts } from "./kv/store.ts";
@@ -55,12 +56,7 @@ function requirePrefix(parent: string, text: string): void {
         `"${recipeRoot}". Put a prefix of your own before it, as in ${JSON.stringify(`tenants/${text}`)}.`,
     );
   }
-  if (/[\p{L}\p{M}\p{N}]$/u.test(text)) {
-    throw invalidArgument(
-      `The namespace prefix ${JSON.stringify(text)} must end with a separator, as in ${JSON.stringify(`${text}/`)}. ` +
-        `Otherwise it would contain the keys of ${JSON.stringify(`${text}0`)}.`,
-    );
-  }
+  requireSeparator("namespace", text);
 }
 
 function addToNames<Given extends Names>(prefix: KeyPrefix, names: Given): Given {

@@ -1,4 +1,5 @@
 import type { Cluster } from "@quorate/client";
+import type { ClientCluster } from "@quorate/client/internal";
 import type { AssembledNode } from "@quorate/node/internal";
 import { virtualCluster } from "@quorate/sim";
 import { expect, it } from "vitest";
@@ -74,7 +75,12 @@ it.each(Object.entries(recipes))(
   async (_, use) => {
     await virtualCluster({ nodes: 1 }, async (world) => {
       const node = world.node("n1") as AssembledNode;
-      await node.roles.add("app", { write: ["app/name"] });
+      // `roles.add` refuses a prefix without a separator, but a stored role can have one.
+      await (world.connect("admin") as ClientCluster).raw.execute({
+        kind: "addRole",
+        name: "app",
+        permissions: [{ prefix: "app/name", access: "write" }],
+      });
       const cluster = world.connect("app", { token: await node.users.add("app", { roles: ["app"] }) });
       await use(cluster, "app/name");
       await world.sleep(5_000);

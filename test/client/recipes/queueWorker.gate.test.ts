@@ -238,7 +238,7 @@ scenario("reports an outage, and continues after it", async ({ cluster, world, e
 
 scenario("reports refused access, and continues once it is granted", async ({ world, errors, onError }) => {
   const node = world.node("n1") as AssembledNode;
-  await node.roles.add("app", { write: ["q"] });
+  await node.roles.add("app", { write: [""] });
   await node.queue("q").send(1);
   const cluster = world.connect("user", { token: await node.users.add("app") });
   let handled = 0;

@@ -62,7 +62,7 @@ async function storeData() {
   await cluster.kv.put("attached", 1, { attached: true });
   await cluster.kv.put("quorate/schedule/overwritten", "{");
   await cluster.barrier("maintenance").set();
-  await cluster.roles.add("app", { read: ["keys/"], write: ["large"] });
+  await cluster.roles.add("app", { read: ["keys/"], write: ["large/"] });
   const etcd = (path, body) =>
     fetch(`${cluster.node.etcdUrl}/v3/${path}`, { method: "POST", body: JSON.stringify(body) });
   await etcd("lease/grant", { ID: 77, TTL: 600 });
@@ -130,7 +130,7 @@ async function exceedQuota(token) {
   const limits = ["limits", "--quota-bytes", "65536", "--endpoints", listen];
   await promisify(execFile)(process.execPath, [`${checkout}/packages/quorate/bin/quorate.js`, ...limits]);
   const client = connect({ endpoints: [listen], token, failureDetector: "ttl" });
-  const code = await client.kv.put("large", "x".repeat(70_000)).catch((error) => error.code);
+  const code = await client.kv.put("large/value", "x".repeat(70_000)).catch((error) => error.code);
   if (code !== "QUOTA_EXCEEDED") throw new Error("The store accepted a value above its quota.");
 }
 

@@ -122,7 +122,9 @@ scenario("invalid changes are rejected and change nothing", async ({ admin: { us
     () => roles.add("admin"),
     () => roles.grant("monitor", { read: [""] }),
     () => roles.grant("app", { read: "abc" as never }),
-    () => roles.grant("app", { read: ["x".repeat(257)] }),
+    () => roles.grant("app", { read: ["/".repeat(257)] }),
+    () => roles.add("tenant", { write: ["tenant1/", "tenant1"] }),
+    () => roles.grant("app", { read: ["tenant1"] }),
     () => roles.revoke("app", "app"),
   ]) {
     await expect(call(), String(call)).rejects.toMatchObject({ code: "INVALID_ARGUMENT", outcome: "none" });

@@ -119,13 +119,13 @@ it.each([1])("never goes backwards and ends up current under faults (seed %i)", 
 it("fails explicitly, and reveals nothing after a revocation", () =>
   run(async (world) => {
     const admin = world.connect("admin");
-    await admin.roles.add("app", { read: ["totals"] });
+    await admin.roles.add("app", { read: [""] });
     const app = world.connect("app", { token: await admin.users.add("app", { roles: ["app"] }) });
     const closing = world.connect("closing");
     const watchers = [app, closing, admin].map((each) => observe(each));
     await world.sleep(1_000);
     await closing.close();
-    await admin.roles.revoke("app", "totals");
+    await admin.roles.revoke("app", "");
     await admin.machine(totals).propose("a");
     await world.sleep(1_000);
     await admin.machine(totals).propose("poison");

@@ -108,6 +108,15 @@ export function refusePattern(prefix: Key): void {
   );
 }
 
+/** Refuses a prefix that would reach from `tenant1` to `tenant10`. */
+export function requireSeparator(of: "namespace" | "role", prefix: string): void {
+  if (!/[\p{L}\p{M}\p{N}]$/u.test(prefix)) return;
+  throw invalidArgument(
+    `The ${of} prefix ${JSON.stringify(prefix)} must end with a separator, as in ${JSON.stringify(`${prefix}/`)}. ` +
+      `Otherwise it would contain the keys of ${JSON.stringify(`${prefix}0`)}.`,
+  );
+}
+
 /** A bound that is present but undefined is refused, because a delete would reach further than it was meant to. */
 function between(bounds: { readonly from?: Key; readonly to?: Key }): KeyRange {
   const from = "from" in bounds ? keyBytes(bounds.from, "`from` key", 0) : "";

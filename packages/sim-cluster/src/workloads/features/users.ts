@@ -82,7 +82,7 @@ export class Users implements Feature<"users"> {
     watcher();
     this.#watchers.add(watcher);
     try {
-      if (access === "grant") await client.roles.grant(principal.user, { write: [key] });
+      if (access === "grant") await client.roles.grant(principal.user, { write: [`${key}/`] });
       else if (access === "read") await client.kv.get(key);
       else await client.kv.put(key, 0, { attached: random.happens(0.3) });
       this.#context.assert(verdicts.has(true), `${principal.user} could ${access} ${key} without permission`);
