@@ -1,6 +1,6 @@
 /** Follows the access control guide with the real command, sockets and a data directory. */
 import { execFile } from "node:child_process";
-import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { mkdtemp, rm, stat, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { promisify } from "node:util";
 import { connect } from "@quorate/client";
@@ -32,6 +32,11 @@ it("an operator creates a user, rotates its token under load, and gets back in a
   await quorate("role add app --write app/");
   await quorate("role grant app read config/");
   expect(await quorate("role list")).toMatch(/app +"config\/" +"app\/"/);
+  await quorate("role add several --write a/ --read c/ --write b/");
+  expect(await quorate("role list")).toMatch(/several +"c\/" +"a\/" "b\/"/);
+  await expect(quorate("role add list --write a/,b/")).rejects.toThrow("Repeat --read or --write");
+  await expect(quorate("role grant app read a/,b/")).rejects.toThrow("once for each prefix");
+  await expect(quorate("role add one --write tenant1")).rejects.toThrow('separator, as in "tenant1/"');
   await quorate("role add everything");
   await quorate("role grant everything read --all");
   expect(await quorate("role list")).toMatch(/everything +"" +-/);
@@ -69,4 +74,20 @@ it("an operator creates a user, rotates its token under load, and gets back in a
   const admin = await quorate("user add alice --roles admin");
   expect(await quorate("user list", admin)).toMatch(/app +app +\d+\nalice +admin +\d+$/);
   expect((await app.kv.get("app/count"))?.value).toBe(writes);
+});
+
+it("makes a file private before it receives a token", async () => {
+  const directory = await mkdtemp(`${tmpdir()}/quorate-access-`);
+  onTestFinished(() => rm(directory, { recursive: true }));
+  await using node = await join({ id: "a", listen: "ws://127.0.0.1:0", memory: true });
+  for (const [line, mode] of [
+    ["add app", 0o600],
+    ["rotate app --json", 0o600],
+    ["list", 0o644],
+  ] as const) {
+    const file = `${directory}/${line}`;
+    const script = `umask 022; "$0" "$1" user ${line} --endpoints ${node.node.address} > "$2"`;
+    await promisify(execFile)("sh", ["-c", script, process.execPath, quorateCommand, file]);
+    expect((await stat(file)).mode & 0o777, line).toBe(mode);
+  }
 });

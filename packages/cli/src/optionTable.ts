@@ -68,7 +68,11 @@ const definitions = {
   profile: { value: "NAME", about: "fault profile; see --list (default: swarm)" },
   "quota-bytes": { value: "SIZE", about: "maximum size of the store, such as 1GiB" },
   reacquire: { about: "if the lease is lost, wait for it again and restart CMD" },
-  read: { value: "PREFIX", about: "allow reading the keys, leases and recipes with this prefix" },
+  read: {
+    value: "PREFIX",
+    isRepeatable: true,
+    about: "allow reading the keys, leases and recipes with this prefix (repeatable)",
+  },
   replace: { about: "replace the message that has the deduplication ID" },
   replay: { value: "FILE", about: "replay a saved schedule" },
   "retry-delay": { value: "TIME", about: "first retry delay; it doubles with each retry (default: 1s)" },
@@ -103,7 +107,8 @@ const definitions = {
   wait: { value: "TIME", about: "maximum time to wait for the lease (default: no limit)" },
   write: {
     value: "PREFIX",
-    about: "allow reading and writing the keys, leases and recipes with this prefix",
+    isRepeatable: true,
+    about: "allow reading and writing the keys, leases and recipes with this prefix (repeatable)",
   },
 } as const;
 
@@ -112,6 +117,7 @@ export type OptionName = keyof typeof definitions;
 export interface Flag {
   /** The placeholder for the option's argument. Boolean flags have none. */
   readonly value?: string | undefined;
+  readonly isRepeatable?: boolean;
   readonly about: string;
 }
 

@@ -10,8 +10,16 @@ import { UsageError } from "./errors.ts";
 import { commandsByTask, exitCodeLines } from "./help.ts";
 import { type Flags, type OptionName, optionTable } from "./optionTable.ts";
 
-/** Maps each given option to its value, or to `true` if the option takes no value. */
+/** Maps each given option to its value, or to `true` if the option takes no value. See also `repeatedValues`. */
 export type ParsedOptions = Readonly<Partial<Record<OptionName, string | true>>>;
+
+/** Joins the values of a repeatable option. No argument can contain this character. */
+const valueSeparator = "\0";
+
+export function repeatedValues(options: ParsedOptions, name: OptionName): string[] {
+  const joined = options[name];
+  return typeof joined === "string" ? joined.split(valueSeparator) : [];
+}
 
 export type Invocation =
   | { readonly kind: "help"; readonly text: string }
@@ -205,16 +213,17 @@ function readWord(word: string, placeholder: string | undefined, source: string)
 /** Registers the command's options. Returns an empty object, to which each given option is added during parsing. */
 function addOptions(command: Command, flags: Flags, args: readonly string[]): ParsedOptions {
   const given: Record<string, string | true> = {};
-  for (const [name, { value, about }] of Object.entries(flags)) {
+  for (const [name, { value, about, isRepeatable }] of Object.entries(flags)) {
     command.option(value ? `--${name} <${value}>` : `--${name}`, about);
     command.on(`option:${name}`, (text?: string) => {
-      if (name in given) command.error(`--${name} is given twice.`);
+      if (name in given && !isRepeatable) command.error(`--${name} is given twice.`);
       // Reject a missing or empty value, which usually comes from an unset shell variable.
       const isOption = text?.startsWith("--") && !args.includes(`--${name}=${text}`);
       if (isOption || text === "") {
         command.error(`--${name} needs a value${value === "FILE" ? ", the path of a file" : ""}.`);
       }
-      given[name] = text === undefined ? true : readWord(text, value, `--${name}`);
+      const word = text === undefined ? true : readWord(text, value, `--${name}`);
+      given[name] = name in given ? `${given[name]}${valueSeparator}${word}` : word;
     });
   }
   return given;

@@ -1,8 +1,10 @@
 /** `quorate user` and `quorate role`. */
+import { fchmodSync, fstatSync } from "node:fs";
+import { errorText } from "@quorate/base";
 import type { Cluster } from "@quorate/client";
 import { exitCodes, UsageError } from "../errors.ts";
 import { textOption } from "../optionValues.ts";
-import type { ParsedOptions } from "../program.ts";
+import { type ParsedOptions, repeatedValues } from "../program.ts";
 import { textTable } from "../textTable.ts";
 import { connectionOptions, withCluster } from "./connection.ts";
 
@@ -16,6 +18,9 @@ export async function runAccess(
   positionals: readonly string[],
   options: ParsedOptions,
 ): Promise<number> {
+  const [action] = positionals;
+  const printsToken = action === "rotate" || (action === "add" && !options["no-token"]);
+  if (group === "user" && printsToken) protectOutput();
   const run = group === "user" ? userCommand : roleCommand;
   const { json, lines } = await withCluster(connectionOptions(options), (cluster) =>
     run(cluster, positionals, options),
@@ -24,6 +29,19 @@ export async function runAccess(
     process.stdout.write(`${line}\n`);
   }
   return exitCodes.done;
+}
+
+/** Makes standard output private if it is a file. Call this before a token exists, because it is shown only once. */
+function protectOutput(): void {
+  const stats = fstatSync(1);
+  if (!stats.isFile() || (stats.mode & 0o077) === 0 || process.platform === "win32") return;
+  try {
+    fchmodSync(1, stats.mode & 0o700);
+  } catch (error) {
+    throw new UsageError(
+      `The file that would receive the token cannot be made private: ${errorText(error)}. Use your own file or a pipe.`,
+    );
+  }
 }
 
 async function userCommand(
@@ -63,8 +81,9 @@ async function roleCommand(
     return { json, lines: textTable(["ROLE", "READ", "WRITE"], rows) };
   }
   if (action === "add") {
-    const given = (option: "read" | "write"): string[] => [textOption(options, option) ?? []].flat();
-    await roles.add(name, { read: given("read"), write: given("write") });
+    const [read = [], write = []] = (["read", "write"] as const).map((flag) => repeatedValues(options, flag));
+    refuseLists([...read, ...write], "Repeat --read or --write for each prefix.");
+    await roles.add(name, { read, write });
   } else if (action === "grant") {
     if (first !== "read" && first !== "write") {
       throw new UsageError(`ACCESS must be "read" or "write", but is "${first}".`);
@@ -74,10 +93,20 @@ async function roleCommand(
         "Specify either a PREFIX that is not empty, or --all to grant access to everything.",
       );
     }
+    refuseLists([second], "Run the command once for each prefix.");
     await roles.grant(name, { [first]: [second] });
   } else if (action === "revoke") await roles.revoke(name, first);
   else await roles.remove(name);
   return { json: [{ name }], lines: [] };
+}
+
+function refuseLists(prefixes: readonly string[], remedy: string): void {
+  const list = prefixes.find((prefix) => prefix.includes(","));
+  if (list === undefined) return;
+  throw new UsageError(
+    `The prefix ${JSON.stringify(list)} contains a comma, which does not separate prefixes. ${remedy} ` +
+      "For a prefix with a comma, call roles.grant() in a program.",
+  );
 }
 
 function parseTokenId(text: string): number | "old" | "all" {
