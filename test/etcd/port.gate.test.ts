@@ -8,11 +8,16 @@ import { buffer, text as textOf } from "node:stream/consumers";
 import { connect as connectTls } from "node:tls";
 import { credentials } from "@grpc/grpc-js";
 import { silentLogger } from "@quorate/base";
+import { connect as connectNative } from "@quorate/client";
 import type { ServerLimits } from "@quorate/kv";
 import { type JoinOptions, join } from "@quorate/node";
 import type { AssembledNode } from "@quorate/node/internal";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { issueAuthority, issueCertificate } from "../../packages/cli/src/commands/cert/issue.ts";
+import {
+  issueAuthority,
+  issueCertificate,
+  type Subject,
+} from "../../packages/cli/src/commands/cert/issue.ts";
 import { PacedSocket, Pacer } from "../../packages/etcd/src/server/pacing.ts";
 import { joinInline } from "../harness/internals.ts";
 import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
@@ -195,6 +200,36 @@ it("a client certificate identifies its user, and a plaintext port does not bypa
     expect(response.resume().statusCode).toBe(status);
   }
   expect((await (await start({ tls })).client.call("Put", { key })).code).toBe(3);
+});
+
+it("a user who is added again needs a new certificate on both ports, which works at once", async () => {
+  const authority = await issueAuthority(1);
+  const issue = async (subject: Subject) => ({
+    ca: authority.cert,
+    ...(await issueCertificate(authority, subject, 1)),
+  });
+  const { node, url } = await start({
+    tls: await issue({ kind: "node", name: "a", hosts: ["localhost"] }),
+    listen: "wss://localhost:0",
+    memory: true,
+    etcd: { listen: "https://localhost:0" },
+  });
+  const write = async (tls: Awaited<ReturnType<typeof issue>>): Promise<unknown[]> => {
+    using client = new RawClient(
+      url,
+      credentials.createSsl(Buffer.from(tls.ca), Buffer.from(tls.key), Buffer.from(tls.cert)),
+    );
+    await using native = connectNative({ endpoints: [node.node.address], tls });
+    const result = await native.kv.put("app/k", 1).then(() => "written", String);
+    return [result, (await client.call("Put", { key })).code];
+  };
+  const old = await issue({ kind: "client", name: "ann" });
+  await node.users.add("ann", { roles: ["app"] });
+  expect(await write(old)).toEqual(["written", undefined]);
+  await node.users.remove("ann");
+  await node.users.add("ann", { roles: ["app"] });
+  expect(await write(await issue({ kind: "client", name: "ann" }))).toEqual(["written", undefined]);
+  expect(await write(old)).toEqual([expect.stringContaining("a user who was removed at"), 7]);
 });
 
 it("a full store refuses writes and lists an alarm, and an oversized range fails instead of being cut", async () => {

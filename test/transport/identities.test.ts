@@ -1,5 +1,6 @@
 /** Peer and client credentials and their rotation, on real sockets with the files of `quorate cert`. */
 
+import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import {
   copyFileSync,
@@ -23,6 +24,7 @@ import { clientHello, onBehalfOf } from "@quorate/transport/links";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { runCert } from "../../packages/cli/src/commands/cert/command.ts";
 import { CertificateDirectory } from "../../packages/cli/src/commands/cert/directory.ts";
+import { issueTimeOf } from "../../packages/transport/src/websocket/issueTime.ts";
 import { withPorts } from "../harness/internals.ts";
 import { authority, certificate, key } from "./certificates.ts";
 import { until } from "./harness.ts";
@@ -93,11 +95,20 @@ async function httpGet(address: string, path: string, options: object = {}): Pro
   return text(response);
 }
 
+it("dates a certificate of another issuer from the start of its validity", () => {
+  const foreign = new X509Certificate(certificate);
+  expect(issueTimeOf(foreign)).toBe(Date.parse(foreign.validFrom));
+});
+
 describe("a listener with mutual TLS", () => {
   it("identifies nodes, users and tokens, and refuses everyone else", async () => {
     const { attempt } = await listenAsA();
     expect(await attempt({ tls: pemOf("node-b") }, asPeer("b"))).toEqual({ kind: "peer", node: "b" });
-    expect(await attempt({ tls: pemOf("client-b") })).toEqual({ kind: "certificate", name: "b" });
+    expect(await attempt({ tls: pemOf("client-b") })).toEqual({
+      kind: "certificate",
+      name: "b",
+      issuedMs: expect.any(Number),
+    });
     expect(await attempt({ token: "t" })).toEqual({ kind: "token", token: "t" });
     expect(await attempt({})).toMatch(/requires authentication/);
     expect(await attempt({ tls: { cert: certificate, key, ca: read("ca.crt") } })).toMatch(

@@ -74,8 +74,8 @@ export type Caller = {
   | { readonly kind: "peer"; readonly node?: string }
   /** The caller sent a bearer token, which the network has not verified. */
   | { readonly kind: "token"; readonly token: string }
-  /** The caller holds a verified client certificate with this common name. */
-  | { readonly kind: "certificate"; readonly name: string }
+  /** The caller holds a verified client certificate with this common name. `issuedMs` is Unix time. */
+  | { readonly kind: "certificate"; readonly name: string; readonly issuedMs: number }
   /** The caller has no credential, and the listener requires one. `reason` is set if only this caller needs one. */
   | { readonly kind: "anonymous"; readonly reason?: string }
   /** The caller has no credential, and needs none. */

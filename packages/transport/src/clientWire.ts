@@ -203,6 +203,7 @@ export function validateServerHello(hello: Hello): number | string {
 }
 
 const delegationField = "on-behalf-of";
+const issuedField = "certificate-issued";
 const addressField = "forwarded-for";
 
 /**
@@ -214,6 +215,7 @@ export function onBehalfOf(network: Network, caller: Caller): Network {
   const text = caller.kind === "token" ? caller.token : caller.kind === "certificate" ? caller.name : "";
   const delegation = {
     ...(hasFullAccess(caller) ? {} : { [delegationField]: `${caller.kind}:${text}` }),
+    ...(caller.kind === "certificate" ? { [issuedField]: String(caller.issuedMs) } : {}),
     ...(caller.address === undefined ? {} : { [addressField]: caller.address }),
   };
   return {
@@ -233,7 +235,8 @@ export function effectiveCaller(hello: Hello, dialer: Caller): Caller {
   if (delegation === undefined) return { ...dialer, address };
   const [, kind, text = ""] = /^(\w+):(.*)$/.exec(delegation) ?? [];
   if (kind === "token") return { kind, token: text, address };
-  return kind === "certificate" ? { kind, name: text, address } : { kind: "anonymous", address };
+  if (kind !== "certificate") return { kind: "anonymous", address };
+  return { kind, name: text, issuedMs: Number(hello[issuedField]) || 0, address };
 }
 
 /** A secret has 256 random bits, so it needs neither a salt nor a slow hash function. */

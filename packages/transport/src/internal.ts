@@ -17,4 +17,5 @@ export { CredentialStore } from "./websocket/credentials.ts";
 export { limitHandshakes } from "./websocket/handshakeQueue.ts";
 export { type HostPolicy, hostPolicy } from "./websocket/hostPolicy.ts";
 export { type HttpRoutes, serveRequests } from "./websocket/http.ts";
+export { issueTimeUri } from "./websocket/issueTime.ts";
 export { descriptorLimit, readBufferOf, SocketBudget } from "./websocket/socketBudget.ts";

@@ -140,7 +140,11 @@ it("permits a range exactly if one of the user's permissions permits it alone", 
     fc.record({ kind, range }),
     (all, required) => {
       const permits = (permissions: Permission[]): boolean => {
-        const access = { users: new Map(), roles: new Map([["r", { name: "r", permissions }]]) };
+        const access = {
+          users: new Map(),
+          removals: new Map(),
+          roles: new Map([["r", { name: "r", permissions }]]),
+        };
         return denial({ ...fixture.host.store, access }, user, [required]) === undefined;
       };
       expect(permits(all)).toBe(all.some((one) => permits([one])));

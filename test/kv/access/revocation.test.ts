@@ -5,8 +5,10 @@ import type { Guard } from "@quorate/kv";
 import {
   asPrincipal,
   type Command,
+  encodeProposal,
   formatToken,
   maxPermissionsPerRole,
+  maxRemovals,
   maxRoles,
   maxRolesPerUser,
   maxTokensPerUser,
@@ -32,6 +34,8 @@ beforeEach(() => {
 const get = (key: string): RequestBody => ({ kind: "get", key, consistency: "linearizable" });
 const revokeWriter: Command = { kind: "revokeRole", name: "writer", role: "writer" };
 
+const certificateOf = (name: string, issuedMs = 1): Caller => ({ kind: "certificate", name, issuedMs });
+
 function handshake(caller: Caller): string {
   const result = fixture.server.accept(clientHello(), caller);
   return result.kind === "refuse" ? result.code : "accepted";
@@ -55,15 +59,15 @@ describe("a credential", () => {
     ]) {
       expect(handshake({ kind: "token", token })).toBe("UNAUTHENTICATED");
     }
-    expect(handshake({ kind: "certificate", name: "reader" })).toBe("accepted");
-    expect(handshake({ kind: "certificate", name: "nobody" })).toBe("UNAUTHENTICATED");
+    expect(handshake(certificateOf("reader"))).toBe("accepted");
+    expect(handshake(certificateOf("nobody"))).toBe("UNAUTHENTICATED");
     expect(JSON.stringify(fixture.audit)).not.toContain(secret);
   });
 
   it("is refused only temporarily by a follower that may be behind", () => {
     fixture.node.startTerm(2, false);
     expect(handshake({ kind: "token", token: formatToken("new", 999, secret) })).toBe("STARTING");
-    expect(handshake({ kind: "certificate", name: "new" })).toBe("STARTING");
+    expect(handshake(certificateOf("new"))).toBe("STARTING");
   });
 
   it("cannot be exchanged for another in the hello or in a proposal", async () => {
@@ -213,6 +217,51 @@ describe("a node that is behind", () => {
   });
 });
 
+describe("the certificate of a removed user", () => {
+  const add = (name: string): unknown => fixture.commit({ kind: "addUser", name, roles: [], hashes: [] });
+  const remove = (name: string, timeMs: number): unknown =>
+    fixture.node.commit(
+      encodeProposal({ origin: { kind: "anonymous" }, command: { kind: "removeUser", name }, timeMs }),
+    );
+  const accepts = (name: string, ...issuedMs: number[]): boolean[] =>
+    issuedMs.map((each) => handshake(certificateOf(name, each)) === "accepted");
+  const upgrade = (): unknown =>
+    fixture.commit({ kind: "raiseVersion", leaderTerm: 1, version: 2, release: "1.0.0" });
+
+  it("stays invalid after a snapshot, and after a removal by a leader whose clock is behind", () => {
+    upgrade();
+    remove("reader", 5_000);
+    for (const _ of ["before the user is added", "after that"]) {
+      const source = fixture;
+      fixture = new Fixture();
+      install(source);
+      add("reader");
+      expect(accepts("reader", 5_000, 5_001)).toEqual([false, true]);
+    }
+    remove("reader", 3_000);
+    for (const name of ["reader", "new"]) add(name);
+    expect([...accepts("reader", 5_000), ...accepts("new", 1)]).toEqual([false, true]);
+  });
+
+  it("stays invalid when the list of removals is full", () => {
+    upgrade();
+    remove("reader", 5_000);
+    for (let count = 0; count <= maxRemovals; count += 1) {
+      add(`u${count}`);
+      remove(`u${count}`, count === 0 ? 4_000 : 6_000);
+    }
+    add("reader");
+    expect([...accepts("reader", 5_000, 5_001), ...accepts("writer", 1)]).toEqual([false, true, true]);
+    expect(fixture.host.store.access.removals.size).toBe(maxRemovals + 1);
+  });
+
+  it("is not remembered at cluster version 1, whose state older releases share", () => {
+    remove("reader", 5_000);
+    add("reader");
+    expect([accepts("reader", 1), fixture.host.store.access.removals.size]).toEqual([[true], 0]);
+  });
+});
+
 it("an administrator who removes itself gets the result", async () => {
   expect(await fixture.send("admin", execute({ kind: "removeUser", name: "admin" }))).toMatchObject([
     { result: { kind: "accessChanged" } },
@@ -285,7 +334,7 @@ describe("the audit log", () => {
 
   it("of a node that is behind records a wrong secret, but not an unknown certificate", () => {
     fixture.node.startTerm(2, false);
-    handshake({ kind: "certificate", name: "new" });
+    handshake(certificateOf("new"));
     handshake({
       kind: "token",
       token: formatToken("reader", fixture.ids.get("reader") ?? 0, "6".repeat(64)),

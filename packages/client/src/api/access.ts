@@ -2,7 +2,7 @@ import type { RequestOptions } from "./types.ts";
 
 /**
  * The prefixes that a role may read or write. A prefix applies to keys, lease names and recipe names. The empty prefix
- * matches everything.
+ * matches everything. Any other prefix must end with a separator such as `/`, or it causes `INVALID_ARGUMENT`.
  */
 export interface Permissions {
   readonly read?: readonly string[];
@@ -40,7 +40,10 @@ export interface ClusterUsers {
    * Creates a user and returns its token, or "" if `withToken` is false. The cluster stores only a hash of the token.
    */
   add(name: string, options?: AddUserOptions): Promise<string>;
-  /** Removes a user and closes its connections. Its sessions expire after their TTL. */
+  /**
+   * Removes a user and closes its connections. Its sessions expire after their TTL. From cluster version 2, its
+   * certificates stay invalid if the name is added again.
+   */
   remove(name: string, options?: RequestOptions): Promise<void>;
   grant(name: string, role: string, options?: RequestOptions): Promise<void>;
   revoke(name: string, role: string, options?: RequestOptions): Promise<void>;

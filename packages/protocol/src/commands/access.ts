@@ -1,10 +1,21 @@
 /** Users and roles: their records, and the commands that change them. */
 
-import { byteString, type Field, listOf, oneOf, positive, struct, where } from "@quorate/base/pure";
+import {
+  byteString,
+  type Field,
+  listOf,
+  oneOf,
+  optional,
+  positive,
+  since,
+  struct,
+  where,
+} from "@quorate/base/pure";
 import type { ByteString } from "../types.ts";
 import { command } from "./row.ts";
 
 export const maxUsers = 1_024;
+export const maxRemovals = 1_024;
 export const maxRoles = 256;
 export const maxRolesPerUser = 16;
 export const maxTokensPerUser = 8;
@@ -32,6 +43,14 @@ export interface User {
   readonly roles: readonly string[];
   /** The user's tokens, oldest first. `hash` is the SHA-256 of the token's secret. In a listing, `hash` is empty. */
   readonly tokens: readonly { readonly id: number; readonly hash: ByteString }[];
+  /** A certificate that was issued until this Unix time may belong to a removed user. A listing omits the time. */
+  readonly revokedUntilMs?: number | undefined;
+}
+
+/** When a user was removed, in Unix time. The empty name stands for all removals that are no longer listed. */
+export interface Removal {
+  readonly name: string;
+  readonly atMs: number;
 }
 
 /** An authenticated user. */
@@ -70,11 +89,12 @@ const hash = byteString(32, 32);
 
 function userWith(tokenHash: Field<ByteString>): Field<User> {
   const tokens = listOf(struct({ id: positive, hash: tokenHash }), maxTokensPerUser, 0);
-  return struct<User>({ name, id: positive, roles, tokens });
+  return struct<User>({ name, id: positive, roles, tokens, revokedUntilMs: since(2, optional(positive)) });
 }
 
 export const roleField = struct<Role>({ name, permissions });
 export const userField = userWith(hash);
+export const removalField = since(2, struct<Removal>({ name: byteString(0, 64), atMs: positive }));
 export const principalField = struct<Principal>({
   user: name,
   via: oneOf(["token", "certificate"]),

@@ -98,7 +98,7 @@ export type Origin = ValueOf<typeof originField>;
 export interface Proposal {
   readonly origin: Origin;
   readonly command: Command;
-  /** The leader's wall clock in Unix milliseconds. Only the delays of messages depend on it, and see `setsTtl`. */
+  /** The leader's wall clock in Unix milliseconds. See `needsTime` and `setsTtl`. */
   readonly timeMs?: number;
 }
 
@@ -200,9 +200,9 @@ export function decodeProposal(bytes: Uint8Array): Decoded | Malformed {
   return { kind: "proposal", proposal, principal, version: reader.version };
 }
 
-/** Returns whether the leader sets `timeMs` for a command, because it can start or end a grant, or change a queue. */
+/** Returns whether the leader sets `timeMs`: the command can start or end a grant, change a queue or remove a user. */
 export function needsTime({ kind }: Command): boolean {
-  return kind in queueCommands || kind in leaseCommands || kind in sessionCommands;
+  return kind in queueCommands || kind in leaseCommands || kind in sessionCommands || kind === "removeUser";
 }
 
 /** Returns whether a command can give a key a TTL. Its `timeMs` is then a time that is not before the write. */

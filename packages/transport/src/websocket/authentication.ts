@@ -6,6 +6,7 @@ import { commonNameOf, nodeIdsOf, trustAnchorsOf } from "./certificates.ts";
 import { type Credentials, requiresAuthentication } from "./credentials.ts";
 import { isEqual } from "./handshake.ts";
 import { isSameOrigin } from "./hostPolicy.ts";
+import { issueTimeOf } from "./issueTime.ts";
 
 export interface Authentication {
   readonly caller: Caller;
@@ -52,7 +53,10 @@ export function authenticate(
     const [node] = nodeIds;
     if (node !== undefined) return { caller: { kind: "peer", node, address }, nodeIds, trustAnchors };
     const name = commonNameOf(certificate);
-    if (name !== undefined) return { caller: { kind: "certificate", name, address }, nodeIds, trustAnchors };
+    if (name !== undefined) {
+      const issuedMs = issueTimeOf(certificate);
+      return { caller: { kind: "certificate", name, issuedMs, address }, nodeIds, trustAnchors };
+    }
   }
   if (restriction !== undefined) {
     return { caller: { kind: "anonymous", reason: restriction, address }, nodeIds, trustAnchors: [] };

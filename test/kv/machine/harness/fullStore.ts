@@ -30,6 +30,12 @@ export function fullStore(): Log {
   log.run({ kind: "machineImage", leaderTerm: 1, name: "m", offset: 257, bytes: 1, pieceOffset: 0, data });
   beginGrace(log.state, 20_000);
   log.run({ kind: "raiseVersion", leaderTerm: 1, version: nextVersion, release: "1.2.3" });
+  const addUser = { kind: "addUser", name: "again", roles: [], hashes: [] } as const;
+  log.run(addUser);
+  log.append(
+    encodeProposal({ origin: anonymous, command: { kind: "removeUser", name: "again" }, timeMs: 9 }),
+  );
+  log.run(addUser);
   return log;
 }
 

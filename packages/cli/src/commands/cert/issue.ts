@@ -3,7 +3,7 @@ import "reflect-metadata"; // @peculiar/x509 needs this polyfill when it loads.
 import { createPrivateKey, KeyObject, randomBytes, webcrypto } from "node:crypto";
 import { isIP } from "node:net";
 import * as x509 from "@peculiar/x509";
-import { nodeUri } from "@quorate/transport/internal";
+import { issueTimeUri, nodeUri } from "@quorate/transport/internal";
 
 /** A certificate and its private key, in PEM format. */
 export interface KeyPair {
@@ -43,6 +43,10 @@ export function issueCertificate(authority: KeyPair, subject: Subject, days: num
     const hosts = subject.hosts.map((value) => ({ type: isIP(value) ? "ip" : "dns", value }) as const);
     extensions.push(
       new x509.SubjectAlternativeNameExtension([{ type: "url", value: nodeUri(subject.name) }, ...hosts]),
+    );
+  } else {
+    extensions.push(
+      new x509.SubjectAlternativeNameExtension([{ type: "url", value: issueTimeUri(Date.now()) }]),
     );
   }
   return issue(subject.name, days, authority, extensions);

@@ -6,6 +6,7 @@ import {
   type accessCommands,
   type CommandResult,
   maxPermissionsPerRole,
+  maxRemovals,
   maxRoles,
   maxRolesPerUser,
   maxTokensPerUser,
@@ -20,18 +21,21 @@ const builtInRoles: readonly string[] = ["admin", "backup", "monitor"];
 
 export const accessHandlers: Handlers<keyof typeof accessCommands> = {
   addUser(context, { name, roles, hashes }) {
-    const { users } = context.state.access;
+    const { users, removals } = context.state.access;
     if (users.has(name)) return invalid(`The user "${name}" already exists.`);
     if (users.size >= maxUsers) return tooMany(`A cluster can have at most ${maxUsers} users.`);
     const id = context.index;
-    return setUser(context, { name, id, roles, tokens: hashes.map((hash) => ({ id, hash })) });
+    const user = { name, id, roles, tokens: hashes.map((hash) => ({ id, hash })) };
+    const removal = removals.get(name) ?? removals.get("");
+    return setUser(context, removal === undefined ? user : { ...user, revokedUntilMs: removal.atMs });
   },
   // The leader then proposes `releaseSessions` for the user's sessions.
   removeUser: (context, { name }) =>
-    withUser(context, name, ({ id }) => {
-      context.state.accounts.keyBytes.delete(id);
-      context.state.accounts.headroomBytes.delete(id);
-      return changed(context, { users: without(context.state.access.users, name) });
+    withUser(context, name, (user) => {
+      const { access, accounts } = context.state;
+      accounts.keyBytes.delete(user.id);
+      accounts.headroomBytes.delete(user.id);
+      return changed(context, { users: without(access.users, name), removals: removalsWith(context, user) });
     }),
   grantRole: (context, { name, role }) =>
     withUser(context, name, (user) => setUser(context, { ...user, roles: [...user.roles, role] })),
@@ -115,6 +119,19 @@ function setRole(context: ApplyContext, role: Role): CommandResult {
   return changed(context, {
     roles: new Map(context.state.access.roles).set(role.name, { ...role, permissions }),
   });
+}
+
+/** Beyond `maxRemovals` names, the oldest removal applies to every new user, so that no certificate becomes valid. */
+function removalsWith({ state, timeMs }: ApplyContext, user: User): AccessState["removals"] {
+  const { name, revokedUntilMs = 0 } = user;
+  // The clock of this leader may be behind that of an earlier one.
+  const atMs = Math.max(timeMs, revokedUntilMs);
+  if (state.version < 2 || atMs === 0) return state.access.removals;
+  const removals = new Map(without(state.access.removals, name)).set(name, { name, atMs });
+  const [oldest, ...others] = without(removals, "").values();
+  if (oldest === undefined || others.length < maxRemovals) return removals;
+  removals.delete(oldest.name);
+  return removals.set("", { name: "", atMs: Math.max(oldest.atMs, removals.get("")?.atMs ?? 0) });
 }
 
 function withoutRole(user: User, role: string): User {

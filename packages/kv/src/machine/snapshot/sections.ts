@@ -51,6 +51,7 @@ import {
   pastGrantField,
   queueNameField,
   reasonField,
+  removalField,
   resultField,
   roleField,
   type StoreLimits,
@@ -207,10 +208,10 @@ const etcdUrls = section({
 
 // Users and sessions
 
-/** Users and roles are listed in creation order, which is part of the replicated state. */
+/** Users, roles and removals are listed in creation order, which is part of the replicated state. */
 function accessSection<Item extends { readonly name: string }>(
   tag: number,
-  part: "roles" | "users",
+  part: keyof StoreState["access"],
   record: Field<Item>,
   list: Section<Item>["list"],
 ): Section<unknown> {
@@ -224,6 +225,7 @@ function accessSection<Item extends { readonly name: string }>(
 
 const roles = accessSection(3, "roles", roleField, (view) => view.access.roles.values());
 const users = accessSection(4, "users", userField, (view) => view.access.users.values());
+const removals = accessSection(23, "removals", removalField, (view) => view.access.removals.values());
 
 /** This account and the next cannot be recomputed. See `chargeKeys`. */
 const keyAccounts = section({
@@ -671,6 +673,7 @@ export const sections: SectionTable = {
   etcdUrls,
   roles,
   users,
+  removals,
   keyAccounts,
   headroomAccounts,
   sessions,

@@ -1,6 +1,6 @@
 /** Maps credentials to users, and notifies each caller's `Guard` when users or roles change. */
 import { timingSafeEqual } from "node:crypto";
-import type { Caller, Refusal } from "@quorate/base";
+import { type Caller, type Refusal, showTime } from "@quorate/base";
 import { bytesOf, type Principal, parseToken } from "@quorate/protocol";
 import { hashSecret } from "@quorate/transport/links";
 import { type AccessState, userOf } from "../../machine/index.ts";
@@ -26,7 +26,7 @@ export class AccessControl {
    */
   authenticate(caller: Caller): Guard | Refusal {
     if (caller.kind === "token") return this.#byToken(caller, caller.token);
-    if (caller.kind === "certificate") return this.#byCertificate(caller, caller.name);
+    if (caller.kind === "certificate") return this.#byCertificate(caller, caller.name, caller.issuedMs);
     if (caller.kind === "anonymous") {
       return this.#refuse(caller, caller.reason ?? "This node requires a credential.");
     }
@@ -55,8 +55,14 @@ export class AccessControl {
     );
   }
 
-  #byCertificate(caller: Caller, name: string): Guard | Refusal {
+  #byCertificate(caller: Caller, name: string, issuedMs: number): Guard | Refusal {
     const user = this.#ports.store.access.users.get(name);
+    if (user?.revokedUntilMs !== undefined && issuedMs <= user.revokedUntilMs) {
+      const reason =
+        `The certificate for the user "${name}" dates from ${showTime(issuedMs)}, so it may belong to a user who ` +
+        `was removed at ${showTime(user.revokedUntilMs)}. Issue a new one, for example with "quorate cert client".`;
+      return this.#refuse(caller, reason);
+    }
     if (user !== undefined) {
       return this.#byPrincipal(caller, { user: name, via: "certificate", id: user.id }, true);
     }
