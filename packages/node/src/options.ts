@@ -136,7 +136,7 @@ export interface JoinOptions extends CredentialOptions, TuningOptions {
    */
   readonly isolation?: Isolation | undefined;
   /**
-   * Turns authentication off, even on a non-loopback address. Anyone who reaches the port then has full access.
+   * Turns authentication off. Anyone who reaches the port then has full access, even from another account or machine.
    * If a peer secret is set, authentication stays on.
    */
   readonly insecure?: boolean;
@@ -293,7 +293,7 @@ export const joinOptions: OptionSet<JoinOptions & PortOptions & { readonly env?:
     insecure: setting(
       boolean,
       "--insecure",
-      "admit anyone, even if not listening on loopback (unless a peer secret is set)",
+      "admit anyone, also other accounts and machines (unless a peer secret is set)",
     ),
     allowedHosts: setting(
       allowedHosts,

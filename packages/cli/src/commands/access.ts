@@ -1,9 +1,9 @@
 /** `quorate user` and `quorate role`. */
 import { fchmodSync, fstatSync } from "node:fs";
-import { errorText } from "@quorate/base";
+import { choiceFormat, errorText, readText } from "@quorate/base";
 import type { Cluster } from "@quorate/client";
 import { exitCodes, UsageError } from "../errors.ts";
-import { textOption } from "../optionValues.ts";
+import { listOption } from "../optionValues.ts";
 import { type ParsedOptions, repeatedValues } from "../program.ts";
 import { textTable } from "../textTable.ts";
 import { connectionOptions, withCluster } from "./connection.ts";
@@ -60,7 +60,7 @@ async function userCommand(
   }
   let token = "";
   if (action === "add") {
-    const roles = textOption(options, "roles")?.split(",") ?? [];
+    const roles = listOption(options, "roles") ?? [];
     token = await users.add(name, { roles, withToken: !options["no-token"] });
   } else if (action === "rotate") token = await users.rotate(name);
   else if (action === "grant" || action === "revoke") await users[action](name, argument);
@@ -85,16 +85,14 @@ async function roleCommand(
     refuseLists([...read, ...write], "Repeat --read or --write for each prefix.");
     await roles.add(name, { read, write });
   } else if (action === "grant") {
-    if (first !== "read" && first !== "write") {
-      throw new UsageError(`ACCESS must be "read" or "write", but is "${first}".`);
-    }
+    const access = readText(choiceFormat(["read", "write"]), first, "ACCESS");
     if ((second === "") !== (options.all === true)) {
       throw new UsageError(
         "Specify either a PREFIX that is not empty, or --all to grant access to everything.",
       );
     }
     refuseLists([second], "Run the command once for each prefix.");
-    await roles.grant(name, { [first]: [second] });
+    await roles.grant(name, { [access]: [second] });
   } else if (action === "revoke") await roles.revoke(name, first);
   else await roles.remove(name);
   return { json: [{ name }], lines: [] };

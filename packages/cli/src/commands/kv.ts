@@ -30,7 +30,7 @@ import { formatOfNewValue, noteType, valueAsLine, valueIn } from "./values.ts";
 export async function runPut(positionals: readonly string[], options: ParsedOptions): Promise<number> {
   const [key = "", given = ""] = positionals;
   const connection = connectionOptions(options);
-  const isPermanent = options.ttl === "never";
+  const isPermanent = /^never$/i.test(textOption(options, "ttl")?.trim() ?? "");
   const ttlMs = isPermanent ? undefined : durationOption(options, "ttl", maxKeyTtlMs);
   const condition = writeCondition(options);
   const format = choiceOption(options, "format", formats);

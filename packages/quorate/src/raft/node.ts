@@ -84,7 +84,7 @@ export interface RaftNodeOptions<Result> extends CredentialOptions, TuningOption
   readonly listen?: string | undefined;
   /** The id of a running cluster. A node without data waits to be added to it. `peers` then lists only this node. */
   readonly joins?: string | undefined;
-  /** Turns authentication off, even on a non-loopback address, unless a secret is set. */
+  /** Admits anyone who reaches the port, even from another account or machine, unless a secret is set. */
   readonly insecure?: boolean | undefined;
   /** The size limit of a command, at most 15 MiB. `propose` rejects a larger one with `TOO_LARGE`. Default 2 MiB. */
   readonly maxCommandBytes?: number | undefined;

@@ -1,5 +1,6 @@
 /** `quorate cert`. Every subcommand ends by listing the certificates in the directory. */
 import { isIP } from "node:net";
+import { listFormat } from "@quorate/base";
 import { isAccessName } from "@quorate/protocol";
 import { isNodeId } from "@quorate/raft";
 import { exitCodes, UsageError } from "../../errors.ts";
@@ -39,7 +40,7 @@ export async function runCert(positionals: readonly string[], given: ParsedOptio
 
 function parseNode(text: string): Subject {
   const [name = "", list, ...rest] = text.split("=");
-  const hosts = list?.split(",") ?? [];
+  const hosts = list === undefined ? [] : (listFormat.parse(list) ?? [""]);
   const isHost = (host: string): boolean => isIP(host) !== 0 || /^(\*\.)?[\w-]+(\.[\w-]+)*$/.test(host);
   if (!isNodeId(name) || rest.length > 0 || !hosts.every(isHost)) {
     throw new UsageError(

@@ -13,6 +13,7 @@ import { join } from "node:path";
 import { errorText } from "@quorate/base";
 import {
   commonNameOf,
+  decodePem,
   isSignedBy,
   nodeIdsOf,
   parseCertificates,
@@ -122,7 +123,7 @@ export class CertificateDirectory {
       throw new UsageError(`${path} does not exist. Check --certs-dir, or run quorate cert ca first.`);
     }
     try {
-      return parse(readFileSync(path, "utf8"));
+      return parse(decodePem(readFileSync(path), "The file"));
     } catch (error) {
       throw new UsageError(`Cannot read ${path}: ${errorText(error)}.`);
     }

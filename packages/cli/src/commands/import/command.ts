@@ -3,7 +3,13 @@
 import { readFileSync } from "node:fs";
 import { decodeText, errorText, escapeControls, unreadableCredential } from "@quorate/base";
 import { byteStringOf, bytesOf, textOfByteString } from "@quorate/protocol";
-import { decodePem, parseCertificates, privateKeyOf } from "@quorate/transport/internal";
+import {
+  decodePem,
+  formatAddress,
+  parseCertificates,
+  privateKeyOf,
+  readAddress,
+} from "@quorate/transport/internal";
 import { exitCodes, UsageError } from "../../errors.ts";
 import { Interruption } from "../../lease/interruption.ts";
 import type { OptionName } from "../../optionTable.ts";
@@ -80,17 +86,17 @@ function tlsFiles(given: ParsedOptions): NonNullable<SourceOptions["tls"]> {
 }
 
 function serverOf(endpoint: string, given: ParsedOptions): Pick<SourceOptions, "address" | "tls"> {
-  const [, scheme, address] = /^(?:(https?):\/\/)?([^/@,?#\s]+:\d+)\/?$/.exec(endpoint) ?? [];
-  // The message omits the endpoint, which could contain a password.
-  if (address === undefined || !URL.canParse(`http://${address}`)) {
-    throw new UsageError("ENDPOINT must be one address: http://host:port, https://host:port or host:port.");
-  }
   const tls = tlsFiles(given);
   const hasFiles = (tls.ca ?? tls.cert) !== null;
-  if (hasFiles && scheme === "http") {
+  const server = readAddress(endpoint, hasFiles, "http");
+  // The message omits the endpoint, which could contain a password.
+  if (server === undefined) {
+    throw new UsageError("ENDPOINT must be one address: http://host:port, https://host:port or host:port.");
+  }
+  if (hasFiles && !server.secure) {
     throw new UsageError("--source-ca and --source-cert require an https:// endpoint.");
   }
-  return { address, tls: hasFiles || scheme === "https" ? tls : undefined };
+  return { address: formatAddress(server).replace(/^wss?:\/\//, ""), tls: server.secure ? tls : undefined };
 }
 
 function userOf(given: ParsedOptions): SourceOptions["user"] {
