@@ -4,7 +4,7 @@ import type { TextFormat } from "@quorate/base";
 const shape = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d)(:\d\d(?:\.\d+)?)? ?(?:(Z|UTC|GMT)|([+-]\d\d):?(\d\d)?)?$/i;
 const hourMs = 3_600_000;
 
-/** Unlike `Date.parse` alone, it rejects 30 February, text after the time, and a local time that a clock change skips. */
+/** Unlike `Date.parse`, it rejects 30 February, text after the time, and a local time that does not occur once. */
 export const dateTimeFormat: TextFormat<number> = {
   expected:
     "a date and time that exist, such as 2030-01-31T03:00Z. Its zone is Z, an offset such as +01:00, " +

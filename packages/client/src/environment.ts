@@ -68,7 +68,7 @@ const serviceLink =
 /** Variables of tests, of build scripts, and of Docker's link to a container named `quorate`. */
 const foreignName = /^QUORATE_(TEST_|ENV_|NAME$|VERSION$)/;
 
-/** Returns the `QUORATE_*` name that `name` is, or nearly is: in another case, with stray characters, or with a typo. */
+/** Returns the `QUORATE_*` name that `name` is, or nearly is: in another case, with stray signs, or with a typo. */
 function meantName(name: string): string | undefined {
   const [, head = "", rest = ""] =
     /^[\W_]*(?:EXPORT\s+)?([A-Z]{6,8})[\W_](.*)/s.exec(name.toUpperCase()) ?? [];
@@ -76,7 +76,7 @@ function meantName(name: string): string | undefined {
   return isNear ? `QUORATE_${rest.trim().replace(/\W/g, "_")}` : undefined;
 }
 
-/** Throws `INVALID_ARGUMENT` for a name that is nearly a variable of Quorate, because its value would have no effect. */
+/** Throws `INVALID_ARGUMENT` for a name that is nearly a variable of Quorate, because it would have no effect. */
 function checkVariableNames(env: Environment): void {
   const names = Object.fromEntries(knownVariables.map((name) => [name, true]));
   for (const [name, value] of Object.entries(env)) {

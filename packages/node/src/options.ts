@@ -449,8 +449,9 @@ function resolvePeers({
       );
     }
     const owner = ownerOf(address, given);
-    if (owner !== name)
+    if (owner !== name) {
       throw invalidArgument(`peers gives nodes ${owner} and ${name} the same address, ${address}`);
+    }
   }
   return Object.freeze(given);
 }
