@@ -23,6 +23,7 @@ interface Lookup {
 const maxMisses = 5;
 /** The handshakes that follow a thousand answers in one turn of the event loop would delay the heartbeats. */
 const answersPerTurn = 16;
+const maxRestMs = 250;
 const tables = ["self/net/tcp", "self/net/tcp6"];
 /**
  * Captures the local address and port, the remote address and port, and the uid of an established socket that a process
@@ -54,11 +55,16 @@ export class SocketOwners {
     this.#isReading = true;
     while (this.#waiting.length > 0) {
       const lookups = new Set(this.#waiting.splice(0));
+      const startMs = performance.now();
       try {
         await this.#search(lookups);
       } catch (error) {
         for (const { owner } of lookups) owner.reject(error);
       }
+      // In a burst, reading without a pause would take a whole processor from the nodes and their callers.
+      const restMs = Math.min(3 * (performance.now() - startMs), maxRestMs);
+      if (this.#waiting.length >= answersPerTurn)
+        await new Promise((resolve) => timers.setTimeout(resolve, restMs));
     }
     this.#isReading = false;
   }
