@@ -54,13 +54,16 @@ export function rejectUndefinedConditions(
   }
 }
 
+type Variables = Readonly<Record<string, string | undefined>>;
+
+/** `node --env-file` keeps the byte order mark of a file in the name of its first variable. */
+export function findVariable(env: Variables, name: string): string | undefined {
+  return env[name] === undefined ? env[`\ufeff${name}`] : env[name];
+}
+
 /** Throws `INVALID_ARGUMENT` if the variable is empty, as it is if a template or a shell expands it to nothing. */
-export function readVariable(
-  env: Readonly<Record<string, string | undefined>>,
-  name: string,
-): string | undefined {
-  // `node --env-file` keeps the byte order mark of a file in the name of its first variable.
-  const value = env[name] ?? env[`\ufeff${name}`];
+export function readVariable(env: Variables, name: string): string | undefined {
+  const value = findVariable(env, name);
   if (value === undefined) return value;
   // A configuration library may have converted the text.
   if (!["string", "number", "boolean"].includes(typeof value)) {

@@ -1,5 +1,12 @@
 /** Reads options from `QUORATE_*` variables, for `connect()`, `join()` and the CLI. */
-import { edits, invalidArgument, isRecord, readVariable, rejectUnknownOptions } from "@quorate/base";
+import {
+  edits,
+  findVariable,
+  invalidArgument,
+  isRecord,
+  readVariable,
+  rejectUnknownOptions,
+} from "@quorate/base";
 import { type AnyOptionSet, type AnySchema, parseText } from "@quorate/base/options";
 import type { ConnectOptions, Environment } from "./api/cluster.ts";
 import { connectOptions } from "./options.ts";
@@ -84,7 +91,7 @@ function checkVariableNames(env: Environment): void {
     if (meant === undefined || foreignName.test(meant)) continue;
     if (serviceLink.test(`${meant}=${typeof value === "string" ? value : ""}`)) continue;
     const known = Object.hasOwn(names, meant);
-    if (known && (env[meant] !== undefined || name === `\ufeff${meant}`)) continue;
+    if (known && findVariable(env, meant) !== undefined) continue;
     const hintFor = (): string | undefined => (known ? `rename it to ${meant}` : undefined);
     const shown = /^\w+$/.test(name) ? name : JSON.stringify(name);
     rejectUnknownOptions({ [shown]: value }, { call: "the environment", names, hintFor });

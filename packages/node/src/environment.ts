@@ -1,5 +1,5 @@
 /** Reads the options of `join()` and `quorate node` from `QUORATE_*` variables. */
-import { invalidArgument, isRecord, readVariable } from "@quorate/base";
+import { findVariable, invalidArgument, isRecord, readVariable } from "@quorate/base";
 import { type Environment, listSettings, readSettings, type Setting } from "@quorate/client/internal";
 import { rejectUndefinedSecret } from "@quorate/transport/links";
 import { type JoinOptions, joinOptions } from "./options.ts";
@@ -61,7 +61,8 @@ export function rejectLostSettings(
   const members = peers ?? seeds;
   const missed = { QUORATE_PEERS: members, QUORATE_SEEDS: members, QUORATE_DATA_DIR: dataDir };
   const [name] =
-    Object.entries(missed).find(([name, option]) => option === undefined && variables[name]) ?? [];
+    Object.entries(missed).find(([name, option]) => option === undefined && findVariable(variables, name)) ??
+    [];
   if (name !== undefined && !readsVariables) {
     throw invalidArgument(
       `${name} is set, but join() reads variables only from its env option. Pass env: process.env. In tests, set memory: true`,
