@@ -34,6 +34,10 @@ describe.each(["secret", "token"])("a %s", (name) => {
     `# Quorate's credential\r${value}\n\n #${value}0`,
   ])("is read from %j", (text) => expect([read(text), read(text, name)]).toEqual([[value], [value]]));
 
+  it("is not the path of its file", () => {
+    expect(() => read(fileWith(value), name)).toThrow(`is the path of a file. Give it as ${name}File`);
+  });
+
   it.each(["abcdefghijklmnopqrstuvwxyz==", `//${value}+=`, `$"a#b'=${value}`])("may be %s", (text) =>
     expect(read(text)).toEqual([text]),
   );

@@ -52,6 +52,11 @@ describe.skipIf(endianness() !== "LE")("the owner of a connection", () => {
     expect(found).toEqual(account(4_000_000));
   });
 
+  it.each(["04", "05"])("is known if the socket has only finished sending, in state %s", async (state) => {
+    const owners = ownersWith(() => ownRows + row(caller, node, 7, { state }));
+    expect(await owners.of(connection)).toEqual(account(7));
+  });
+
   it.each([
     ["is not listed", ""],
     ["is in TIME_WAIT", row(caller, node, 0, { state: "06", inode: 0 })],

@@ -98,7 +98,11 @@ describe("a node", () => {
         () => {},
       );
       socket.once("data", (data) => statuses.add(data.toString("latin1", 9, 12)));
-      socket.write(text, "latin1", () => (ending === 0 ? socket.resetAndDestroy() : socket.end()));
+      // A node that checks the account cannot complete the upgrade of a caller that has already ended.
+      const waits = ending === 1 && text.includes("x-quorate-protocol");
+      const end = () => (ending === 0 ? socket.resetAndDestroy() : socket.end());
+      if (waits) socket.once("data", end).setTimeout(300, end);
+      socket.write(text, "latin1", () => waits || end());
       await closeOf(socket);
     }
     if (!isTls && hasFixedSeeds) {

@@ -1,7 +1,7 @@
 /** Secrets, tokens and certificates: their validation, and their reloading from files. */
 
 import { constants, type X509Certificate } from "node:crypto";
-import { readFileSync, statSync } from "node:fs";
+import { existsSync, readFileSync, statSync } from "node:fs";
 import { resolve } from "node:path";
 import { createSecureContext, type SecureContext, type SecureContextOptions } from "node:tls";
 import {
@@ -221,6 +221,10 @@ function source(
     // Copy the value, because the caller may clear its key buffer.
     const text = ArrayBuffer.isView(value) ? decode(value, name) : value;
     if (text !== undefined && typeof text !== "string") throw invalidArgument(`${name} must be a string.`);
+    // Others can guess the path of a file. Text without a dot or a slash never reaches the file system.
+    if (!name.startsWith("tls.") && text !== undefined && /[./]/.test(text) && existsSync(text.trim())) {
+      throw invalidArgument(`The ${name} is the path of a file. Give it as ${name}File or ${variable}.`);
+    }
     return () => text;
   }
   if (value !== undefined) throw invalidArgument(`${name} and ${name}File cannot be used together.`);

@@ -26,10 +26,10 @@ const answersPerTurn = 16;
 const maxRestMs = 250;
 const tables = ["self/net/tcp", "self/net/tcp6"];
 /**
- * Captures the local address and port, the remote address and port, and the uid of an established socket that a process
- * still has open. A closed socket has the inode 0, and can have the uid 0 whoever opened it.
+ * Captures the local address and port, the remote address and port, and the uid of a socket that a process still has
+ * open. It is established, or has only finished sending. A closed socket has the inode 0, and can have the uid 0.
  */
-const openRow = /: (\w+):(\w{4}) (\w+):(\w{4}) 01 \S+ \S+ \S+ +(\d+) +\S+ [1-9]/g;
+const openRow = /: (\w+):(\w{4}) (\w+):(\w{4}) 0[145] \S+ \S+ \S+ +(\d+) +\S+ [1-9]/g;
 
 export class SocketOwners {
   readonly #read: (path: string) => Promise<string>;
