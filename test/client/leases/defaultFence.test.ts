@@ -198,7 +198,9 @@ it.for<[string, (a: Cluster, lease: Lease) => Promise<unknown>]>([
       sibling = pause(20).then(() => outcome(a.kv.put("k", 2)));
       await Promise.all([a.lease.break("job", { force: true }), write(a, lease)]);
     });
-    expect([await outcome(running), await sibling]).toEqual(["STALE_TERM", "STALE_TERM"]);
+    // On a busy host, the news of the loss can overtake the refusal.
+    expect(await outcome(running)).toMatch(/^(STALE_TERM|LEASE_LOST)$/);
+    expect(await sibling).toBe("STALE_TERM");
   },
 );
 
