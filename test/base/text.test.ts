@@ -68,6 +68,7 @@ describe("a path", () => {
   it.each([
     ['"/data"', "without quotes"],
     ["'/data'", "without quotes"],
+    [["data/$", "{ID}"].join(""), "without a variable"],
     ["~/data", "does not start with ~"],
     ["$HOME/data", "does not start with $"],
     ["%APPDATA%\\data", "does not start with %APPDATA%"],

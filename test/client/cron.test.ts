@@ -144,6 +144,10 @@ describe("a new schedule", () => {
     expect(() => parseUnambiguous(instead, "UTC", 0)).not.toThrow();
   });
 
+  it("names the option for a zone in the expression", () => {
+    expect(() => parseUnambiguous("CRON_TZ=Europe/Berlin 0 2 * * *", "UTC", 0)).toThrow("timeZone option");
+  });
+
   it.each(["*/5 */8 */7 * *", "0 3 * * */2", "*/45 * * * *", "@hourly", "@EVERY 1d 2H"])(
     "accepts %s",
     (cron) => {

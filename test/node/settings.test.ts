@@ -1,4 +1,5 @@
-import { writeFileSync } from "node:fs";
+import { readdirSync, writeFileSync } from "node:fs";
+import { memoryNetwork } from "@quorate/transport/links";
 import { connect, join } from "quorate";
 import { startNode } from "quorate/raft";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
@@ -8,6 +9,7 @@ import { parseInvocation } from "../../packages/cli/src/program.ts";
 import { dateTimeFormat } from "../../packages/cli/src/times.ts";
 import { resolveClientOptions } from "../../packages/client/src/options.ts";
 import { optionsFromEnvironment } from "../../packages/node/src/environment.ts";
+import { withPorts } from "../harness/internals.ts";
 import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
 
 const listen = "ws://127.0.0.1:0";
@@ -147,9 +149,10 @@ describe("a missing setting", () => {
     await expect(startNode(options)).rejects.toMatchObject(refusal("secret is undefined"));
   });
 
-  it("creates no cluster however often it starts, but continues the cluster in its directory", async () => {
+  it("leaves a new directory empty, but continues the cluster in its directory", async () => {
     const env = { QUORATE_ID: "a", QUORATE_DATA_DIR: temporaryDirectory() };
-    for (const _ of [1, 2]) await expect(join({ env })).rejects.toMatchObject(refusal("QUORATE_PEERS"));
+    await expect(join({ env })).rejects.toMatchObject(refusal("QUORATE_PEERS"));
+    expect(readdirSync(env.QUORATE_DATA_DIR)).toEqual([]);
     const declared = await join({ env: { ...env, QUORATE_SINGLE_NODE: "true" } });
     await declared.kv.put("key", 1);
     await declared.close();
@@ -163,10 +166,31 @@ describe("a missing setting", () => {
     "QUORATE_PEERS ",
     "export QUORATE_PEERS",
     "QOURATE_PEERS",
+    "quoratePeers",
     "QUORAT_PEERS",
   ])("refuses the variable %j", (name) =>
     expect(() => optionsFromEnvironment({ [name]: "a=a:1" }, {})).toThrow("rename it to QUORATE_PEERS"),
   );
+
+  it("refuses a member without an address, and a node whose cluster never formed", async () => {
+    const directory = temporaryDirectory();
+    const ports = withPorts({ network: memoryNetwork() });
+    const peers = { a: "127.0.0.1:1", b: "127.0.0.1:2" };
+    const start = (id: string, more: object) =>
+      join({ id, dataDir: `${directory}/${id}`, ...ports, ...more });
+    const whole = { peers, autopilot: { bootstrapDelayMs: 0 } };
+    await (await start("a", whole)).close();
+    await expect(start("a", { env: {} })).rejects.toMatchObject(refusal("QUORATE_SINGLE_NODE"));
+    const nodes = await Promise.all(["a", "b"].map((id) => start(id, whole)));
+    await nodes[0]!.kv.put("key", 1, { timeoutMs: 30_000 });
+    await Promise.all(nodes.map((node) => node.close({ timeoutMs: 0 })));
+    await expect(start("a", { env: {} })).rejects.toMatchObject(refusal("the voters b of its cluster"));
+  });
+
+  it("reads the variable that follows a byte order mark and a comment", () => {
+    const env = { "\ufeff# production\n\nQUORATE_SECRET": "0123456789abcdef" };
+    expect(optionsFromEnvironment(env, {})).toEqual({ secret: "0123456789abcdef" });
+  });
 
   it("leaves the variables of other programs alone", () => {
     const env = {

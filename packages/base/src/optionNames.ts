@@ -56,9 +56,15 @@ export function rejectUndefinedConditions(
 
 type Variables = Readonly<Record<string, string | undefined>>;
 
-/** `node --env-file` keeps the byte order mark of a file in the name of its first variable. */
+/** `node --env-file` keeps a file's byte order mark, and the comments after it, in the name of its first variable. */
 export function findVariable(env: Variables, name: string): string | undefined {
-  return env[name] === undefined ? env[`\ufeff${name}`] : env[name];
+  if (env[name] !== undefined) return env[name];
+  const marked = Object.keys(env).find((each) => each.startsWith("\ufeff") && lastLineOf(each) === name);
+  return marked && env[marked];
+}
+
+export function lastLineOf(name: string): string {
+  return name.slice(name.lastIndexOf("\n") + 1).replace(/^\s*(export\s+)?/, "");
 }
 
 /** Throws `INVALID_ARGUMENT` if the variable is empty, as it is if a template or a shell expands it to nothing. */

@@ -67,7 +67,7 @@ const unitsMs = [86_400_000, 3_600_000, 60_000, 1_000, 1];
 
 /** Returns milliseconds. A number without a unit is invalid, and so is `3M`, which other programs read as months. */
 export const durationFormat: TextFormat<number> = {
-  expected: "a duration in d, h, m, s and ms, such as 500ms, 5s or 1h30m",
+  expected: "a duration such as 500ms, 5s or 1h30m, with a small m for minutes",
   parse(text) {
     const [whole, ...amounts] = durationShape.exec(text.trim()) ?? [];
     if (!whole || /^[\d. ]+M$/.test(whole)) return undefined;
@@ -78,13 +78,13 @@ export const durationFormat: TextFormat<number> = {
 
 /** For a setting whose name ends in `Ms`, which gives a bare number its unit. */
 export const millisecondsFormat: TextFormat<number> = {
-  expected: "milliseconds, or a duration such as 5s or 1h30m",
+  expected: `milliseconds, or ${durationFormat.expected}`,
   parse: (text) => integerFormat.parse(text) ?? durationFormat.parse(text),
 };
 
 /** Returns bytes. `64M` is invalid, because programs disagree on whether it counts in 1,000 or in 1,024. */
 export const sizeFormat: TextFormat<number> = {
-  expected: "bytes, or a size such as 64MiB or 2GB",
+  expected: "bytes, or a size such as 64MiB or 2GB, whose unit says if it counts in 1,024 or 1,000",
   parse(text) {
     const [, amount, prefix, unit = ""] = /^(\d+(?:\.\d+)?) ?(?:([kmgt])(ib?|b)|b)$/i.exec(text.trim()) ?? [];
     if (amount === undefined) return integerFormat.parse(text);
@@ -103,6 +103,7 @@ export function pathProblem(given: unknown): string | undefined {
   if (/^["'“”‘’]/.test(path)) return "a path without quotes, which only a shell removes";
   const [sign] = /^(~|\$|%\w+%)/.exec(path) ?? [];
   if (sign !== undefined) return `a path that does not start with ${sign}, which only a shell expands`;
+  if (/\$[{(]/.test(path)) return "a path without a variable, which only a shell expands";
   if (path === given || !existsSync(given)) return undefined;
   return "a path without white space around it. A file or folder has that white space in its name, so rename it";
 }

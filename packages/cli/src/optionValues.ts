@@ -81,7 +81,7 @@ export function durationOption(
   maxMs = 3_600_000,
 ): number | undefined {
   const max = maxMs < 86_400_000 ? `${maxMs / 60_000}m` : `${maxMs / 86_400_000}d`;
-  const expected = `a time from 1ms to ${max}, such as 500ms, 5s or 1m30s`;
+  const expected = `a time from 1ms to ${max}, such as 500ms, 5s or 1m30s, with a small m for minutes`;
   return formattedOption(options, name, bounded(durationFormat, 1, maxMs, expected));
 }
 

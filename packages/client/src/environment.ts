@@ -4,6 +4,7 @@ import {
   findVariable,
   invalidArgument,
   isRecord,
+  lastLineOf,
   readVariable,
   rejectUnknownOptions,
 } from "@quorate/base";
@@ -75,10 +76,18 @@ const serviceLink =
 /** Variables of tests, of build scripts, and of Docker's link to a container named `quorate`. */
 const foreignName = /^QUORATE_(TEST_|ENV_|NAME$|VERSION$)/;
 
+/** Advice for the names that other programs suggest. */
+const habits: Readonly<Record<string, string>> = {
+  QUORATE_NODE_ID: "use QUORATE_ID",
+  QUORATE_PORT: "use QUORATE_LISTEN with a host and a port",
+};
+
 /** Returns the `QUORATE_*` name that `name` is, or nearly is: in another case, with stray signs, or with a typo. */
 function meantName(name: string): string | undefined {
-  const [, head = "", rest = ""] =
-    /^[\W_]*(?:EXPORT\s+)?([A-Z]{6,8})[\W_](.*)/s.exec(name.toUpperCase()) ?? [];
+  const upper = lastLineOf(name).toUpperCase();
+  const joined = knownVariables.find((known) => known.replace("_", "") === upper);
+  if (joined !== undefined) return joined;
+  const [, head = "", rest = ""] = /^[\W_]*([A-Z]{6,8})[\W_](.*)/.exec(upper) ?? [];
   const isNear = edits(head, "QUORATE") <= 1 || [...head].sort().join("") === "AEOQRTU";
   return isNear ? `QUORATE_${rest.trim().replace(/\W/g, "_")}` : undefined;
 }
@@ -92,7 +101,7 @@ function checkVariableNames(env: Environment): void {
     if (serviceLink.test(`${meant}=${typeof value === "string" ? value : ""}`)) continue;
     const known = Object.hasOwn(names, meant);
     if (known && findVariable(env, meant) !== undefined) continue;
-    const hintFor = (): string | undefined => (known ? `rename it to ${meant}` : undefined);
+    const hintFor = (): string | undefined => (known ? `rename it to ${meant}` : habits[meant]);
     const shown = /^\w+$/.test(name) ? name : JSON.stringify(name);
     rejectUnknownOptions({ [shown]: value }, { call: "the environment", names, hintFor });
   }

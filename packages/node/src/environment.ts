@@ -70,16 +70,22 @@ export function rejectLostSettings(
   }
 }
 
-/** Returns the refusal to create a cluster, if the call shows that `peers` or `seeds` was meant to have a value. */
-export function missingPeers(options: JoinOptions, readsVariables: boolean): string | undefined {
-  if ((options.peers ?? options.seeds) !== undefined || options.singleNode) return undefined;
+/** Refuses to create a cluster if the call shows that `peers` or `seeds` was meant to have a value. */
+export async function rejectLostPeers(
+  options: JoinOptions,
+  readsVariables: boolean,
+  dataDir: string | undefined,
+): Promise<void> {
+  if ((options.peers ?? options.seeds) !== undefined || options.singleNode) return;
   const name = ["peers", "seeds"].find((each) => each in options);
+  if (name === undefined && !readsVariables) return;
+  const { holdsCluster } = await import("@quorate/storage/internal");
+  // A directory that cannot be read fails the start, which says why.
+  if (dataDir !== undefined && (await holdsCluster(dataDir).catch(() => true))) return;
   const consequence = `so node ${options.id} would create a cluster of its own, which grants its own locks`;
-  if (readsVariables) {
-    return `Neither QUORATE_PEERS nor QUORATE_SEEDS is set, ${consequence}. Set one. If there is only one node, set QUORATE_SINGLE_NODE=true`;
-  }
-  return (
-    name &&
-    `${name} is undefined, ${consequence}. Give it a value. If there is only one node, set singleNode: true`
+  throw invalidArgument(
+    readsVariables
+      ? `Neither QUORATE_PEERS nor QUORATE_SEEDS is set, ${consequence}. Set one. If there is only one node, set QUORATE_SINGLE_NODE=true`
+      : `${name} is undefined, ${consequence}. Give it a value. If there is only one node, set singleNode: true`,
   );
 }

@@ -4,7 +4,12 @@ import { holdProcess, processHolder, processLifeline } from "@quorate/client/int
 import { withFullAddresses } from "@quorate/transport/links";
 import type { NodeCluster } from "./assembleNode.ts";
 import { withClaim } from "./claims.ts";
-import { type EnvironmentOptions, missingPeers, rejectLostSettings, withEnvironment } from "./environment.ts";
+import {
+  type EnvironmentOptions,
+  rejectLostPeers,
+  rejectLostSettings,
+  withEnvironment,
+} from "./environment.ts";
 import { runIsolated } from "./isolation/host.ts";
 import { isDedicatedProcess } from "./isolation/tuning.ts";
 import { createLifelineFile, deleteLifelineFile } from "./lifelineFiles.ts";
@@ -26,11 +31,11 @@ export async function join(given: JoinOptions | EnvironmentOptions): Promise<Nod
     );
   }
   const merged = withEnvironment(given) as JoinOptions;
-  const checked = withCloneableMachines(withFullAddresses(checkNodeOptions("join", merged)) as JoinSettings);
+  const options = withCloneableMachines(withFullAddresses(checkNodeOptions("join", merged)) as JoinSettings);
   const readsVariables = merged !== given;
-  const options = { ...checked, missingPeers: missingPeers(merged, readsVariables) };
   const resolved = resolveJoinOptions(options);
   rejectLostSettings(merged, readsVariables, process.env);
+  await rejectLostPeers(merged, readsVariables, options.dataDir);
   // A custom network has its own addresses.
   const address = options.network === undefined ? resolved.node.listen : undefined;
   const { dataDir } = resolved;

@@ -237,11 +237,7 @@ const tls = optionSet<TlsOptions>({
 type Defaulted = "bootstrap" | "autopilot" | "directoryWaitMs" | keyof TuningOptions;
 
 /** The options of `join()` with their defaults. They are plain data if the given options are. */
-export type JoinSettings = Parsed<JoinOptions & PortOptions, Defaulted> &
-  TuningSettings & {
-    /** Says which setting is missing, if the node may only continue the cluster in its directory. */
-    readonly missingPeers?: string | undefined;
-  };
+export type JoinSettings = Parsed<JoinOptions & PortOptions, Defaulted> & TuningSettings;
 
 export const joinOptions: OptionSet<JoinOptions & PortOptions & { readonly env?: unknown }, Defaulted> =
   optionSet({

@@ -2,15 +2,7 @@
 
 import { rm } from "node:fs/promises";
 import { resolve } from "node:path";
-import {
-  guardLogger,
-  invalidArgument,
-  type Logger,
-  notices,
-  type Random,
-  systemClock,
-  systemRandom,
-} from "@quorate/base";
+import { guardLogger, type Logger, notices, type Random, systemClock, systemRandom } from "@quorate/base";
 import { type ClusterMetrics, holdProcess, processHolder, processLifeline } from "@quorate/client/internal";
 import { latestClusterVersion } from "@quorate/protocol";
 import { incarnationOf, type LogStore, type NodeStatus } from "@quorate/raft";
@@ -61,10 +53,6 @@ export async function runNode(options: JoinSettings, host?: Host): Promise<Assem
       attempt: () => openStorage(dataDir, { nodeId, random, logger, supportedVersion: latestClusterVersion }),
     },
   );
-  if (options.missingPeers !== undefined && log.lifecycle.kind === "uninitialized") {
-    await log.close();
-    throw invalidArgument(options.missingPeers);
-  }
   const lifelines = await openLifelines(logger, dataDir);
   const archives = new RejoinArchives(dataDir, logger);
   await archives.refresh();

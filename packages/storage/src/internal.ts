@@ -15,7 +15,7 @@ export {
   writeLogBackup,
 } from "./directory/logContent.ts";
 export { replaceDirectory } from "./directory/openDirectory.ts";
-export { assertNoBackupIn, clusterIdIn } from "./directory/owner.ts";
+export { assertNoBackupIn, clusterIdIn, holdsCluster } from "./directory/owner.ts";
 export { archivePath } from "./directory/staging.ts";
 export { emptySlots, slotBytes, slotsOf, withSlots } from "./log/slots.ts";
 export { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, OrderedBytes } from "./memory.ts";

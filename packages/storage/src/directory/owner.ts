@@ -9,7 +9,7 @@ import { decodeSlots } from "../log/superblock.ts";
 import { preamble } from "../snapshots/format.ts";
 import type { StateRecord } from "../stateRecord.ts";
 import { filesIn, readAt, readIfPresent, withFile } from "./files.ts";
-import { isNodeFile, type Layout, layoutOf } from "./layout.ts";
+import { isNew, isNodeFile, type Layout, layoutOf } from "./layout.ts";
 import { archivePrefix, isData } from "./staging.ts";
 
 interface Owner {
@@ -38,6 +38,12 @@ export async function clusterIdIn(directory: string): Promise<string | null | un
   const records = await recordsIn(directory);
   if (records.length === 0) return undefined;
   return records.find(({ membership }) => membership)?.membership?.clusterId ?? null;
+}
+
+/** Also returns true for a damaged directory, whose damage the start reports. */
+export async function holdsCluster(directory: string): Promise<boolean> {
+  const clusterId = await clusterIdIn(directory);
+  return clusterId === undefined ? !(await isNew(layoutOf(directory))) : clusterId !== null;
 }
 
 /**

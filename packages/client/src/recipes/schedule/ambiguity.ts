@@ -45,6 +45,7 @@ function requireZoneName(timeZone: string): void {
  * optional. Both require `?` in one day field, and number the weekdays from 1 for Sunday.
  */
 function otherDialectIn(fields: readonly string[]): string | undefined {
+  if (/^(CRON_)?TZ=/i.test(fields[0] ?? "")) return "a schedule takes its zone from the timeZone option";
   if (fields.length < 5 || fields.length > 7) return undefined;
   const hasMark = fields.some((field) => field.includes("?"));
   const hasYear =
