@@ -63,8 +63,9 @@ export class SocketOwners {
       }
       // In a burst, reading without a pause would take a whole processor from the nodes and their callers.
       const restMs = Math.min(3 * (performance.now() - startMs), maxRestMs);
-      if (this.#waiting.length >= answersPerTurn)
+      if (this.#waiting.length >= answersPerTurn) {
         await new Promise((resolve) => timers.setTimeout(resolve, restMs));
+      }
     }
     this.#isReading = false;
   }
