@@ -101,7 +101,7 @@ it.each(["SECRET_FILE", "TOKEN_FILE", "TLS_CERT", "TLS_KEY", "TLS_CA"])(
     await expectHidden(() => calls.connect({ env }), message);
     await expectHidden(() => calls.connect(connectionOptions({}, env).credentials), message);
     if (name === "TOKEN_FILE") return;
-    await expectHidden(() => calls.join({ env }), message);
+    await expectHidden(() => calls.join({ env, singleNode: true }), message);
     await expectHidden(() => nodeOptions(node, env), message);
   },
 );

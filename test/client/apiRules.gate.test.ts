@@ -462,7 +462,7 @@ describe("an interval", () => {
     "@every 0s",
     "@every 500ms",
     "@every 1.5s",
-    "@every 1d",
+    "@every 3M",
     "@every -5s",
     "@every 1..2h",
   ])("%j is refused", (cron) =>

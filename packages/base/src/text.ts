@@ -2,9 +2,25 @@
  * Readers of text as people save or type it, one for each kind of setting. Options, variables, flags and files share
  * them. A reader ignores white space around the text, and the case of its letters.
  */
-import { existsSync } from "node:fs";
+import { closeSync, existsSync, openSync, readSync } from "node:fs";
 import { invalidArgument } from "./errors.ts";
 import { showValue } from "./pure/values.ts";
+
+/** Reads a file or a pipe. The `stat` in `readFileSync` would break how Node.js resolves links (nodejs/node#51142). */
+export function readBytes(path: string): Buffer {
+  const file = openSync(path, "r");
+  try {
+    const chunks: Buffer[] = [];
+    for (;;) {
+      const chunk = Buffer.alloc(16_384);
+      const length = readSync(file, chunk);
+      if (length === 0) return Buffer.concat(chunks);
+      chunks.push(chunk.subarray(0, length));
+    }
+  } finally {
+    closeSync(file);
+  }
+}
 
 /** Decodes a text file, and drops its byte order mark. `what` starts the message of the `INVALID_ARGUMENT` error. */
 export function decodeText(bytes: Uint8Array, what: string): string {

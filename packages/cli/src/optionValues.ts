@@ -1,6 +1,6 @@
 /** Parses option values. Each error names the option, the expected format and any value that is not a credential. */
 
-import { accessSync, appendFileSync, constants, readFileSync } from "node:fs";
+import { accessSync, appendFileSync, constants } from "node:fs";
 import {
   choiceFormat,
   decodeText,
@@ -8,6 +8,7 @@ import {
   errorText,
   integerFormat,
   listFormat,
+  readBytes,
   readText,
   readVariable,
   sizeFormat,
@@ -93,7 +94,7 @@ export function addressIn(text: string, source: string, hasTls: boolean): string
 export function readOptionFile(path: string, source: string): string {
   let bytes: Uint8Array;
   try {
-    bytes = readFileSync(path);
+    bytes = readBytes(path);
   } catch (error) {
     throw new UsageError(`${source}: cannot read ${path} (${errorText(error)}).`);
   }

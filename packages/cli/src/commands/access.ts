@@ -33,10 +33,11 @@ export async function runAccess(
 
 /** Makes standard output private if it is a file. Call this before a token exists, because it is shown only once. */
 function protectOutput(): void {
-  const stats = fstatSync(1);
-  if (!stats.isFile() || (stats.mode & 0o077) === 0 || process.platform === "win32") return;
+  // Without `bigint`, the `stat` of a pipe breaks how Node.js resolves linked modules (nodejs/node#51142).
+  const stats = fstatSync(1, { bigint: true });
+  if (!stats.isFile() || (stats.mode & 0o077n) === 0n || process.platform === "win32") return;
   try {
-    fchmodSync(1, stats.mode & 0o700);
+    fchmodSync(1, Number(stats.mode & 0o700n));
   } catch (error) {
     throw new UsageError(
       `The file that would receive the token cannot be made private: ${errorText(error)}. Use your own file or a pipe.`,

@@ -1,7 +1,7 @@
 /** Secrets, tokens and certificates: their validation, and their reloading from files. */
 
 import { constants, type X509Certificate } from "node:crypto";
-import { existsSync, readFileSync, statSync } from "node:fs";
+import { existsSync, statSync } from "node:fs";
 import { resolve } from "node:path";
 import { createSecureContext, type SecureContext, type SecureContextOptions } from "node:tls";
 import {
@@ -12,6 +12,7 @@ import {
   type Logger,
   type Notice,
   notices,
+  readBytes,
   timers,
   unreadableCredential,
 } from "@quorate/base";
@@ -245,7 +246,7 @@ function readCredential(path: string, option: string): { bytes: Uint8Array; isFi
   try {
     // Without `bigint`, the `stat` of a pipe breaks how Node.js resolves linked modules (nodejs/node#51142).
     const stats = statSync(path, { bigint: true });
-    if (stats.size <= maxFileBytes) return { bytes: readFileSync(path), isFile: stats.isFile() };
+    if (stats.size <= maxFileBytes) return { bytes: readBytes(path), isFile: stats.isFile() };
   } catch (error) {
     throw unreadableCredential(option, error);
   }

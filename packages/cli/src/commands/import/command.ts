@@ -1,7 +1,6 @@
 /** Parses the options of `quorate import etcd`, and prints its report. */
 
-import { readFileSync } from "node:fs";
-import { decodeText, errorText, escapeControls, unreadableCredential } from "@quorate/base";
+import { decodeText, errorText, escapeControls, readBytes, unreadableCredential } from "@quorate/base";
 import { byteStringOf, bytesOf, textOfByteString } from "@quorate/protocol";
 import {
   decodePem,
@@ -51,7 +50,7 @@ export async function runImport([, endpoint = ""]: readonly string[], given: Par
 function fileOption(given: ParsedOptions, name: OptionName): Buffer | null {
   const path = textOption(given, name);
   try {
-    return path === undefined ? null : readFileSync(path);
+    return path === undefined ? null : readBytes(path);
   } catch (error) {
     throw unreadableCredential(`--${name}`, error);
   }
