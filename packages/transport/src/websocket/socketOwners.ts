@@ -1,8 +1,17 @@
 /** Finds the account that opened a local TCP connection, in the socket tables of Linux. See proc_net_tcp(5). */
+import { readFileSync } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
 import type { Socket } from "node:net";
 import { endianness } from "node:os";
-import { type Deferred, deferred, timers } from "@quorate/base";
+import {
+  type Clock,
+  type Deferred,
+  deferred,
+  monotonicMs,
+  systemClock,
+  timers,
+  withTimeout,
+} from "@quorate/base";
 
 export type Connection = Pick<Socket, "localAddress" | "localPort" | "remoteAddress" | "remotePort">;
 
@@ -55,14 +64,14 @@ export class SocketOwners {
     this.#isReading = true;
     while (this.#waiting.length > 0) {
       const lookups = new Set(this.#waiting.splice(0));
-      const startMs = performance.now();
+      const startMs = monotonicMs();
       try {
         await this.#search(lookups);
       } catch (error) {
         for (const { owner } of lookups) owner.reject(error);
       }
       // In a burst, reading without a pause would take a whole processor from the nodes and their callers.
-      const restMs = Math.min(3 * (performance.now() - startMs), maxRestMs);
+      const restMs = Math.min(3 * (monotonicMs() - startMs), maxRestMs);
       if (this.#waiting.length >= answersPerTurn) {
         await new Promise((resolve) => timers.setTimeout(resolve, restMs));
       }
@@ -131,10 +140,15 @@ function isSameAddress(words: string, address: string): boolean {
 /** Android and sandboxes deny access. Any other error, such as `EMFILE`, could be the work of a caller. */
 const absentCodes: ReadonlySet<unknown> = new Set(["ENOENT", "EACCES", "EPERM", "ERR_ACCESS_DENIED"]);
 
+/** A hung disk or the application can occupy the thread pool. The node must then still accept connections. */
+const maxPoolWaitMs = 1_000;
+let clock: Clock | undefined;
+
 async function readProcFile(path: string): Promise<string> {
+  clock ??= systemClock();
   try {
-    const file = await open(`/proc/${path}`);
-    return await readPages(file).finally(() => file.close());
+    const reading = open(`/proc/${path}`).then((file) => readPages(file).finally(() => file.close()));
+    return (await withTimeout(clock, maxPoolWaitMs, reading)) ?? readFileSync(`/proc/${path}`, "latin1");
   } catch (error) {
     if (absentCodes.has((error as NodeJS.ErrnoException).code)) return "";
     throw error;
