@@ -253,10 +253,10 @@ covers("the users", async (client) => (await withUser(client)).users, {
 });
 covers("the roles", async (client) => (await withUser(client)).roles, {
   list: [o],
-  add: ["a", { read: ["a"] }],
+  add: ["a", { read: ["a/"] }],
   remove: ["a", o],
-  grant: ["a", { write: ["a"] }],
-  revoke: ["a", "a", o],
+  grant: ["a", { write: ["a/"] }],
+  revoke: ["a", "a/", o],
 });
 
 const lock: Calls<Q.Lock> = { acquire: [o], tryAcquire: [o], run: [work, o] };

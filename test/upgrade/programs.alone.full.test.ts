@@ -25,6 +25,10 @@ const steps: Readonly<Record<string, Step>> = {
   "docs/guide/leases/choosing-durations.md:6": returnsEarly,
   "docs/guide/leases/elections.md:59": returnsEarly,
   "docs/guide/migrating/locks.md:29": returnsEarly,
+  "docs/guide/operating/access-control.md:24": {
+    row: "`listen`, `peers` or `etcd`, but without `dataDir`",
+    fails: true,
+  },
   "docs/guide/testing/replaying-a-failure.md:6": seeds,
   "docs/guide/testing/simulation.md:8": seeds,
   "docs/guide/testing/simulation.md:22": seeds,
@@ -43,8 +47,8 @@ const withVaryingIntegers = [
   "docs/guide/store/expiring-keys.md:5",
 ];
 
-/** The two workers of this block finish in either order. */
-const withVaryingOrder = "docs/guide/recipes/barriers.md:6";
+/** The two callers in each of these blocks finish in either order. */
+const withVaryingOrder = ["docs/guide/recipes/barriers.md:6", "docs/guide/store/cache-and-update.md:70"];
 
 /** Hides times, terms and ids. */
 function comparable({ place }: CodeBlock, output: string): string {
@@ -52,7 +56,7 @@ function comparable({ place }: CodeBlock, output: string): string {
     .replace(/\d{4}-\d\d-\d\dT[\d:.]+Z|\d+\.\d{4,}/g, "TIME")
     .replace(/\b[\da-f]{8}(-?[\da-f]{4}){2,}\b|(?<=checksum |\/tmp\.|127\.0\.0\.1:)\w+/g, "ID")
     .replace(/\d{10,}/g, "TERM");
-  if (place === withVaryingOrder) return hidden.split("\n").sort().join("\n");
+  if (withVaryingOrder.includes(place)) return hidden.split(/\W+/).sort().join(" ");
   return withVaryingIntegers.includes(place) ? hidden.replace(/\d+ */g, "N ") : hidden;
 }
 
@@ -94,7 +98,7 @@ function compareBlocks(checkout: string): void {
   }
 
   it("have every listed block", () => {
-    const listed = [...Object.keys(steps), ...withVaryingIntegers, withVaryingOrder];
+    const listed = [...Object.keys(steps), ...withVaryingIntegers, ...withVaryingOrder];
     expect(runnable.map(({ place }) => place)).toEqual(expect.arrayContaining(listed));
   });
 

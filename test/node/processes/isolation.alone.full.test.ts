@@ -29,7 +29,7 @@ interface Host {
 async function startHost(options: Partial<JoinOptions>, program: string, env = {}): Promise<Host> {
   const script = `
     import { join } from "quorate";
-    const cluster = await join(${JSON.stringify({ id: "a", ...options })});
+    const cluster = await join(${JSON.stringify({ id: "a", memory: options.dataDir === undefined, ...options })});
     await cluster.kv.put("started", true, { timeoutMs: 20_000 });
     let nodePid;
     while (!nodePid) nodePid = (await cluster.status()).nodes[0].pid;
@@ -100,7 +100,7 @@ describe.each(["worker", "process"] as const)("a node with %s isolation", (isola
   });
 
   it("aborts its start", async () => {
-    const options = { id: "a", isolation, listen, signal: AbortSignal.abort() };
+    const options = { id: "a", memory: true, isolation, listen, signal: AbortSignal.abort() };
     await expect(join(options)).rejects.toMatchObject({ code: "ABORTED" });
   });
 
