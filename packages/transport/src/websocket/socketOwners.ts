@@ -1,6 +1,6 @@
 /** Finds the account that opened a local TCP connection, in the socket tables of Linux. See proc_net_tcp(5). */
 import { readFileSync } from "node:fs";
-import { type FileHandle, open } from "node:fs/promises";
+import { type FileHandle, open, stat } from "node:fs/promises";
 import type { Socket } from "node:net";
 import { endianness } from "node:os";
 import {
@@ -141,14 +141,20 @@ function isSameAddress(words: string, address: string): boolean {
 const absentCodes: ReadonlySet<unknown> = new Set(["ENOENT", "EACCES", "EPERM", "ERR_ACCESS_DENIED"]);
 
 /** A hung disk or the application can occupy the thread pool. The node must then still accept connections. */
-const maxPoolWaitMs = 1_000;
+const maxPoolWaitMs = 500;
 let clock: Clock | undefined;
 
 async function readProcFile(path: string): Promise<string> {
   clock ??= systemClock();
   try {
     const reading = open(`/proc/${path}`).then((file) => readPages(file).finally(() => file.close()));
-    return (await withTimeout(clock, maxPoolWaitMs, reading)) ?? readFileSync(`/proc/${path}`, "latin1");
+    // A large table is slow too. Reading that in this thread would delay the heartbeats, so test the pool first.
+    for (;;) {
+      const text = await withTimeout(clock, maxPoolWaitMs, reading);
+      if (text !== undefined) return text;
+      const isServed = await withTimeout(clock, maxPoolWaitMs, stat("/proc"));
+      if (isServed === undefined) return readFileSync(`/proc/${path}`, "latin1");
+    }
   } catch (error) {
     if (absentCodes.has((error as NodeJS.ErrnoException).code)) return "";
     throw error;
