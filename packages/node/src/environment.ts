@@ -80,8 +80,7 @@ export async function rejectLostPeers(
   const name = ["peers", "seeds"].find((each) => each in options);
   if (name === undefined && !readsVariables) return;
   const { holdsCluster } = await import("@quorate/storage/internal");
-  // A directory that cannot be read fails the start, which says why.
-  if (dataDir !== undefined && (await holdsCluster(dataDir).catch(() => true))) return;
+  if (dataDir !== undefined && (await holdsCluster(dataDir))) return;
   const consequence = `so node ${options.id} would create a cluster of its own, which grants its own locks`;
   throw invalidArgument(
     readsVariables

@@ -1,7 +1,7 @@
 /** Checks that a directory is the one that the node is meant to use. None of these functions changes anything. */
 import { stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { errorCode, QuorateError } from "@quorate/base";
+import { errorCode, errorText, QuorateError } from "@quorate/base";
 import type { Identity, NodeId } from "@quorate/raft";
 import { equalBytes } from "../bytes.ts";
 import { slotsOf } from "../log/slots.ts";
@@ -42,8 +42,13 @@ export async function clusterIdIn(directory: string): Promise<string | null | un
 
 /** Also returns true for a damaged directory, whose damage the start reports. */
 export async function holdsCluster(directory: string): Promise<boolean> {
-  const clusterId = await clusterIdIn(directory);
-  return clusterId === undefined ? !(await isNew(layoutOf(directory))) : clusterId !== null;
+  try {
+    const clusterId = await clusterIdIn(directory);
+    return clusterId === undefined ? !(await isNew(layoutOf(directory))) : clusterId !== null;
+  } catch (cause) {
+    if (cause instanceof QuorateError) throw cause;
+    throw new QuorateError("STORAGE_FAILED", `Cannot read ${directory}: ${errorText(cause)}.`, { cause });
+  }
 }
 
 /**
