@@ -50,9 +50,10 @@ const withVaryingIntegers = [
 /** The two callers in each of these blocks finish in either order. */
 const withVaryingOrder = ["docs/guide/recipes/barriers.md:6", "docs/guide/store/cache-and-update.md:70"];
 
-/** Hides times, terms and ids. */
+/** Hides times, terms, ids, and the counts of latency buckets. */
 function comparable({ place }: CodeBlock, output: string): string {
   const hidden = output
+    .replace(/(?<=_bucket\{.*\} )\d+$/gm, "COUNT")
     .replace(/\d{4}-\d\d-\d\dT[\d:.]+Z|\d+\.\d{4,}/g, "TIME")
     .replace(/\b[\da-f]{8}(-?[\da-f]{4}){2,}\b|(?<=checksum |\/tmp\.|127\.0\.0\.1:)\w+/g, "ID")
     .replace(/\d{10,}/g, "TERM");

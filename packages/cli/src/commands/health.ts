@@ -1,8 +1,7 @@
 /** The checks for scripts: `quorate health` and `quorate ok-to-stop`. Every user may run them. */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import type { WarningCode } from "@quorate/base";
-import { escapeControls } from "@quorate/base";
+import { escapeControls, type WarningCode } from "@quorate/base";
 import type { ClusterStatus, MemberList, NodeReport } from "@quorate/client";
 import { CommandFailure, exitCodes } from "../errors.ts";
 import type { ParsedOptions } from "../program.ts";

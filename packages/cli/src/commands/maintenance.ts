@@ -5,6 +5,7 @@ import type { LogSummary, OnProgress, RebuildRecord, SnapshotSummary } from "@qu
 import { latestClusterVersion } from "@quorate/protocol";
 import { isNodeId } from "@quorate/raft";
 import type { Report } from "@quorate/storage";
+import { connection } from "../commandSpec.ts";
 import { exitCodes, UsageError } from "../errors.ts";
 import type { OptionName } from "../optionTable.ts";
 import { addressIn, minRevisionOption, textOption } from "../optionValues.ts";
@@ -13,16 +14,7 @@ import { progressPrinter } from "../progress.ts";
 import { connectionOptions, withCluster } from "./connection.ts";
 import { refuseRootInForeignDirectory } from "./rootUser.ts";
 
-const connectionOptionNames: readonly OptionName[] = [
-  "endpoints",
-  "timeout",
-  "secret-file",
-  "token-file",
-  "allow-plaintext-token",
-  "tls-ca",
-  "tls-cert",
-  "tls-key",
-];
+const connectionOptionNames = connection.filter((name) => name !== "json");
 
 const oneNodeAdvice =
   "Stop all nodes of the old cluster first. Restore the backup on this node only, because the others copy the data from it.";

@@ -8,6 +8,7 @@ import {
   type Deferred,
   deferred,
   monotonicMs,
+  sleep,
   systemClock,
   timers,
   withTimeout,
@@ -72,9 +73,7 @@ export class SocketOwners {
       }
       // In a burst, reading without a pause would take a whole processor from the nodes and their callers.
       const restMs = Math.min(3 * (monotonicMs() - startMs), maxRestMs);
-      if (this.#waiting.length >= answersPerTurn) {
-        await new Promise((resolve) => timers.setTimeout(resolve, restMs));
-      }
+      if (this.#waiting.length >= answersPerTurn) await sleep(systemClock(), restMs);
     }
     this.#isReading = false;
   }
