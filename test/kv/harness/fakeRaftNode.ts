@@ -80,6 +80,10 @@ export class FakeRaftNode implements RaftNode<CommandResult> {
   }
 
   /** Calls before the next microtask share one promise. */
+  readMembers(): Promise<unknown> {
+    return this.readIndex();
+  }
+
   readIndex(): Promise<ReadPoint> {
     this.#nextRead ??= this.#read();
     return this.#nextRead;

@@ -36,6 +36,7 @@ function leader(configuration: Configuration, info: { configurationIndex: number
   return {
     calls,
     status: () => status,
+    readMembers: async () => {},
     readIndex: async () => ({ index, term: asTerm(1), asLeader: true }),
     changeMembers: async (changes: readonly ConfigurationChange[]) => {
       calls.push(changes);

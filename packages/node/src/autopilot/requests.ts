@@ -32,7 +32,7 @@ import {
 } from "./autopilot.ts";
 import { type Command, commandChanges } from "./policy.ts";
 
-type MemberNode = Pick<RaftNode<unknown>, "status" | "readIndex" | "changeMembers">;
+type MemberNode = Pick<RaftNode<unknown>, "status" | "readIndex" | "readMembers" | "changeMembers">;
 
 interface Decisions extends Pick<Autopilot, "admit" | "handOver"> {
   confirmPeers(): Promise<void>;
@@ -80,7 +80,7 @@ export async function handleMemberRequest(
 ): Promise<MembershipReport> {
   switch (request.kind) {
     case "listMembers":
-      await node.readIndex();
+      await node.readMembers();
       break;
     case "changeMembers":
       await change(node, request, autopilot);

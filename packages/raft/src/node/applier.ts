@@ -32,6 +32,7 @@ export class Applier<Result> {
   #target: Index;
   #running = false;
   #isWaiting = false;
+  #steppingIndex: Index | undefined;
   #held = false;
   #stopped = false;
 
@@ -48,6 +49,11 @@ export class Applier<Result> {
   /** True while an entry is half applied, because its promise is pending. */
   get isWaiting(): boolean {
     return this.#isWaiting;
+  }
+
+  /** The entry that is being applied in several steps, if there is one. */
+  get steppingIndex(): Index | undefined {
+    return this.#steppingIndex;
   }
 
   advance(commitIndex: Index): void {
@@ -96,9 +102,13 @@ export class Applier<Result> {
       const entry = entries[at];
       // A snapshot may have replaced these entries since they were read.
       const isCurrent = !this.#stopped && !this.#held && this.#appliedIndex === before + at;
+      this.#steppingIndex = undefined;
       if (entry !== undefined && isCurrent) {
         preparation = this.#apply(entry, preparation, step);
-        if (preparation !== undefined) return true;
+        if (preparation !== undefined) {
+          this.#steppingIndex = entry.index;
+          return true;
+        }
         at += 1;
         if (this.#isWaiting) return false;
         if (at < entries.length) return true;

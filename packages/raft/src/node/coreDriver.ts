@@ -155,6 +155,11 @@ export class CoreDriver<Result> {
     return this.#applier.appliedIndex;
   }
 
+  /** See `Applier.steppingIndex`. */
+  get steppingIndex(): Index | undefined {
+    return this.#applier.steppingIndex;
+  }
+
   /** The applied index, unless the machine is ahead of a log that lost entries and is receiving them again. */
   get #knownAppliedIndex(): Index {
     return asIndex(Math.min(this.#applier.appliedIndex, this.state.commitIndex));
@@ -194,14 +199,15 @@ export class CoreDriver<Result> {
   /**
    * Requests a read index. All calls without a signal share one request until the next turn starts. Calls made after
    * that point need a new request, because the shared read index may not cover entries that were committed in the
-   * meantime.
+   * meantime. Unless the read `needsMachine`, a leader does not wait until the index is applied.
    */
-  readIndex(signal: AbortSignal | undefined): Promise<ReadPoint> {
-    if (signal === undefined && this.#nextRead !== undefined) return this.#nextRead;
+  readIndex(signal: AbortSignal | undefined, needsMachine: boolean = true): Promise<ReadPoint> {
+    const isShared = signal === undefined && needsMachine;
+    if (isShared && this.#nextRead !== undefined) return this.#nextRead;
     const { clock, options, waiters } = this.#ports;
     const deadlineMs = clock.nowMs() + Math.max(minReadLimitMs, options.electionTimeoutMaxMs);
-    const read = waiters.read(signal, this.#requestRead, deadlineMs);
-    if (signal === undefined) this.#nextRead = read;
+    const read = waiters.read(signal, this.#requestRead, deadlineMs, needsMachine);
+    if (isShared) this.#nextRead = read;
     return read;
   }
 

@@ -191,6 +191,14 @@ class RunningNode<Result> implements RaftNode<Result> {
   }
 
   readIndex({ signal }: WaitOptions = {}): Promise<ReadPoint> {
+    return this.#read(signal, true);
+  }
+
+  readMembers(): Promise<unknown> {
+    return this.#read(undefined, !this.isCurrent);
+  }
+
+  #read(signal: AbortSignal | undefined, needsMachine: boolean): Promise<ReadPoint> {
     const driver = this.#readyDriver();
     if (driver instanceof QuorateError) return Promise.reject(driver);
     const reason = this.#options.machine.stallReason?.();
@@ -198,7 +206,7 @@ class RunningNode<Result> implements RaftNode<Result> {
       return Promise.reject(new QuorateError("UNAVAILABLE", reason, { retryable: true }));
     }
     const refusal = this.#probe?.refusal;
-    return refusal === undefined ? driver.readIndex(signal) : Promise.reject(refusal);
+    return refusal === undefined ? driver.readIndex(signal, needsMachine) : Promise.reject(refusal);
   }
 
   changeMembers(

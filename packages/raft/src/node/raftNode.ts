@@ -256,13 +256,21 @@ export interface RaftNode<Result> extends RaftRequests<Result> {
    * may be older than it was before the restart, so do not serve reads from it. The value never returns to false.
    */
   readonly hasCaughtUp: boolean;
-  /** True if a linearizable read of this node has recently finished. Otherwise, the node may be missing changes. */
+  /**
+   * True if a linearizable read of this node has recently finished, or waits for one large entry, through which the
+   * node is advancing. Otherwise, the node may be missing changes.
+   */
   readonly isCurrent: boolean;
   /**
-   * Like `isCurrent`, but also false right after a pause of the process. It stays true during an ordinary change of
-   * leader, so a node that is elected without it follows an outage.
+   * Like `isCurrent`, but also false right after a pause of the process, and during a very large entry. It stays true
+   * during an ordinary change of leader, so a node that is elected without it follows an outage.
    */
   readonly hasRecentRead: boolean;
+  /**
+   * Like `readIndex`, for a read of the members in `status()`. They are in the log, so a leader that is current does
+   * not wait for its state machine. Health checks use this read, and thus pass during a large entry.
+   */
+  readMembers(): Promise<unknown>;
   /**
    * Keeps the leader of `term` from confirming any node's reads while `isHeld` returns true. It is called before each
    * turn of the core, and the returned function causes a turn. To hold the first reads of the term too, call this from

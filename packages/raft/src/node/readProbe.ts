@@ -3,6 +3,9 @@
  * leader proves nothing, because heartbeats also reach a node whose disk hangs or whose link is saturated. Neither does
  * the node's commit index, which is as late as its entries.
  *
+ * The time that a read spends behind one large entry does not count, because every node applies that entry at the same
+ * time. Only one entry is excused for each read, so a node that is too slow for a series of them stops being current.
+ *
  * The probe has no timer. It runs in the turns of the core, so that it does not wake an idle node.
  */
 
@@ -28,7 +31,10 @@ export function saturationRemedy(leader: string): string {
 }
 
 export interface ProbePorts {
-  readonly driver: Pick<CoreDriver<unknown>, "state" | "isDiskStalled" | "probeRead" | "machineCaughtUp">;
+  readonly driver: Pick<
+    CoreDriver<unknown>,
+    "state" | "isDiskStalled" | "probeRead" | "machineCaughtUp" | "steppingIndex"
+  >;
   readonly clock: Clock;
   /** Called when `isCurrent` has changed. */
   readonly changed: (isCurrent: boolean) => void;
@@ -41,6 +47,8 @@ interface Contact {
   readonly term: Term;
   readonly sinceMs: number;
   hasRead: boolean;
+  /** True if the leader's response to the last read did not arrive in time. */
+  isFar: boolean;
   firstIndex: Index | undefined;
 }
 
@@ -58,6 +66,14 @@ export class ReadProbe {
   #isReading = false;
   #nextCheckMs = -Infinity;
   #lastReadMs = -Infinity;
+  /** Like `#lastReadMs`, but also set by a read that was late only because of a large entry. */
+  #lastCurrentMs = -Infinity;
+  #stepping: { readonly index: Index | undefined; readonly sinceMs: number } = {
+    index: undefined,
+    sinceMs: 0,
+  };
+  /** The longest time in one entry since the last read finished. */
+  #excusedMs = 0;
   #checksSinceRead = 0;
 
   constructor(ports: ProbePorts) {
@@ -75,22 +91,30 @@ export class ReadProbe {
     return this.#contact?.firstIndex;
   }
 
+  /** True if the node is not current because the leader's responses to its reads keep arriving too late. */
+  get isFar(): boolean {
+    return this.#isLagging && this.#contact?.isFar === true;
+  }
+
   /**
-   * A node that has not caught up since its start is only not ready, so that a slow restart raises no alarm. A stalled
-   * disk has its own warning, and this one would suggest the wrong remedy.
+   * A node that is still catching up after its start is only not ready, so that a slow restart raises no alarm. A
+   * stalled disk has its own warning, and this one would suggest the wrong remedy.
    */
   get warning(): Notice | undefined {
     const { driver } = this.#ports;
     const { leader, nowMs, options } = driver.state;
-    if (!this.#isLagging || !this.hasCaughtUp || leader === undefined) return undefined;
+    if (!this.#isLagging || !(this.hasCaughtUp || this.isFar) || leader === undefined) return undefined;
     if (driver.isDiskStalled(nowMs)) return undefined;
     const name = nodeIdOf(leader);
     const time = `${this.#limitMs / 1_000} s`;
+    const cause = this.isFar
+      ? `A round trip to ${name} takes longer than electionTimeoutMs.max (${options.electionTimeoutMaxMs} ms). ` +
+        "Check the link, or raise electionTimeoutMs on every node."
+      : "Check its link, disk and CPU.";
     const symptom =
       leader === options.self
         ? `The leader ${name} has finished no read within ${time}, so calls time out on every node.`
-        : `This node hears its leader, but has finished no read within ${time}. Check its link, disk and CPU. ` +
-          "A round trip to the leader must take less than electionTimeoutMs.max.";
+        : `This node hears its leader, but has finished no read within ${time}. ${cause}`;
     return notice("NOT_CURRENT", `${symptom} ${saturationRemedy(name)}`);
   }
 
@@ -104,9 +128,12 @@ export class ReadProbe {
     const term = state.leader === undefined || isBehind(state) ? undefined : state.currentTerm;
     if (term !== this.#contact?.term) {
       this.#contact =
-        term === undefined ? undefined : { term, sinceMs: nowMs, hasRead: false, firstIndex: undefined };
+        term === undefined
+          ? undefined
+          : { term, sinceMs: nowMs, hasRead: false, isFar: false, firstIndex: undefined };
       this.#isLagging = false;
     }
+    this.#timeEntry(nowMs);
     if (nowMs >= this.#nextCheckMs) this.#check(nowMs);
     const contact = this.#contact;
     if (contact !== undefined && !this.#isReading && (this.#isDue || !contact.hasRead)) {
@@ -114,12 +141,18 @@ export class ReadProbe {
     }
   }
 
+  #timeEntry(nowMs: number): void {
+    const index = this.#ports.driver.steppingIndex;
+    if (index !== this.#stepping.index) this.#stepping = { index, sinceMs: nowMs };
+    else if (index !== undefined) this.#excusedMs = Math.max(this.#excusedMs, nowMs - this.#stepping.sinceMs);
+  }
+
   #check(nowMs: number): void {
     this.#nextCheckMs = nowMs + this.#limitMs / limitIntervals;
     this.#isDue = true;
     this.#checksSinceRead += 1;
     // After a pause of the process, the node first gets an interval in which to read.
-    if (this.#checksSinceRead < 2 || nowMs - this.#lastReadMs < this.#limitMs) return;
+    if (this.#checksSinceRead < 2 || nowMs - this.#lastCurrentMs - this.#excusedMs < this.#limitMs) return;
     this.#isLagging ||= nowMs - (this.#contact?.sinceMs ?? nowMs) >= this.#limitMs;
     this.#setCurrent(false);
   }
@@ -130,23 +163,29 @@ export class ReadProbe {
     this.#ports.driver.probeRead().then(
       ({ index }) => {
         this.#isReading = false;
+        contact.isFar = false;
         this.#finished(startMs);
         if (!contact.hasRead) void this.#awaitMachine(contact, index);
       },
       // The next turn repeats the read.
       () => {
+        const { clock, driver } = this.#ports;
         this.#isReading = false;
         this.#isDue = true;
+        contact.isFar = clock.nowMs() - startMs >= driver.state.options.electionTimeoutMaxMs;
       },
     );
   }
 
   #finished(startMs: number): void {
     const nowMs = this.#ports.clock.nowMs();
+    const excusedMs = this.#excusedMs;
+    this.#excusedMs = 0;
     this.hasCaughtUp = true;
     // A late read shows only that the node has what was committed long ago.
-    if (nowMs - startMs >= this.#limitMs) return;
-    this.#lastReadMs = nowMs;
+    if (nowMs - startMs - excusedMs >= this.#limitMs) return;
+    if (nowMs - startMs < this.#limitMs) this.#lastReadMs = nowMs;
+    this.#lastCurrentMs = nowMs;
     this.#checksSinceRead = 0;
     this.#isLagging = false;
     this.#setCurrent(true);

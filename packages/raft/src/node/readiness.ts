@@ -23,7 +23,7 @@ const diskWarning =
   "Check the disk, or replace the node.";
 
 type Driver = Pick<CoreDriver<unknown>, "state" | "isDiskStalled">;
-type Probe = Pick<ReadProbe, "isCurrent" | "firstIndex">;
+type Probe = Pick<ReadProbe, "isCurrent" | "isFar" | "firstIndex">;
 
 export class Readiness {
   readonly #driver: Driver;
@@ -55,6 +55,9 @@ export class Readiness {
     }
     if (isBehind(state)) return "This node is receiving a snapshot.";
     if (state.recoveryTarget !== undefined) return "This node lost log entries and cannot vote yet.";
+    if (this.#probe.isFar) {
+      return "This node is not current: a round trip to its leader takes longer than electionTimeoutMs.max.";
+    }
     // A follower can apply an entry before it has stored it, but only stored entries count towards a quorum.
     const { firstIndex, isCurrent } = this.#probe;
     if (firstIndex === undefined || state.disk.durableIndex < firstIndex) {

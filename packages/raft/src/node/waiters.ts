@@ -30,9 +30,10 @@ interface PendingRead {
   readonly waiter: Waiter<ReadPoint>;
   /** See `expireReads`. */
   readonly deadlineMs: number;
+  readonly needsMachine: boolean;
 }
 
-interface ConfirmedRead extends PendingRead {
+interface ConfirmedRead extends Omit<PendingRead, "needsMachine"> {
   readonly point: ReadPoint;
 }
 
@@ -77,11 +78,12 @@ export class Waiters<Result> {
     signal: AbortSignal | undefined,
     start: (id: number) => void,
     deadlineMs: number = Infinity,
+    needsMachine: boolean = true,
   ): Promise<ReadPoint> {
     const id = this.#nextId++;
     this.#nextExpiryMs = Math.min(this.#nextExpiryMs, deadlineMs);
     return waiting(signal, "none", (waiter) => {
-      this.#reading.set(id, { waiter, deadlineMs });
+      this.#reading.set(id, { waiter, deadlineMs, needsMachine });
       start(id);
     });
   }
@@ -136,7 +138,7 @@ export class Waiters<Result> {
   onReadOutcome(outcome: ReadOutcome, appliedIndex: Index): void {
     const read = this.#reading.get(outcome.id);
     if (read === undefined) return;
-    const { waiter, deadlineMs } = read;
+    const { waiter, deadlineMs, needsMachine } = read;
     this.#reading.delete(outcome.id);
     if (outcome.kind === "refused") {
       waiter.reject(refusal(outcome.reason));
@@ -144,7 +146,7 @@ export class Waiters<Result> {
     }
     const { index, term, asLeader } = outcome;
     const point = { index, term, asLeader };
-    if (index <= appliedIndex) waiter.resolve(point);
+    if (index <= appliedIndex || (asLeader && !needsMachine)) waiter.resolve(point);
     else this.#confirmed.push({ waiter, deadlineMs, point });
   }
 
@@ -153,7 +155,7 @@ export class Waiters<Result> {
     if (nowMs < this.#nextExpiryMs) return;
     this.#nextExpiryMs = Infinity;
     let error: QuorateError | undefined;
-    const expire = ({ waiter, deadlineMs }: PendingRead): boolean => {
+    const expire = ({ waiter, deadlineMs }: PendingRead | ConfirmedRead): boolean => {
       if (deadlineMs > nowMs) {
         this.#nextExpiryMs = Math.min(this.#nextExpiryMs, deadlineMs);
         return false;
