@@ -8,6 +8,11 @@ describe("reading a thrown value", () => {
     expect([errorText(error), errorCode(error)]).toEqual(["gone", "ENOENT"]);
   });
 
+  it("gives the reasons of a connection to a name with two addresses", () => {
+    const error = { message: "", errors: [new Error("refused at ::1"), new Error("refused at 127.0.0.1")] };
+    expect(errorText(error)).toBe("refused at ::1, refused at 127.0.0.1");
+  });
+
   it.each([undefined, null, 7, "text", Symbol("name")])("converts %s to text", (value) => {
     expect([errorText(value), errorCode(value)]).toEqual([String(value), undefined]);
   });

@@ -168,6 +168,12 @@ describe("unauthenticated connections", () => {
     await deadline(closeOf(socket.resume()));
   });
 
+  it.each(["GET", "POST"])("may offer HTTP/2 with a %s", async (method) => {
+    const { port } = await listen({ routes: () => ok });
+    const offer = "Connection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABk\r\n";
+    expect(await statusOf(port, `${method} /x HTTP/1.1\r\nHost: localhost\r\n${offer}\r\n`)).toBe(200);
+  });
+
   it.each([0, 200])("cannot send a chunked body after %i other headers", async (count) => {
     const { port } = await listen({ routes: () => ok });
     const head = `POST /x HTTP/1.1\r\nHost: localhost\r\n${"a: b\r\n".repeat(count)}`;

@@ -52,6 +52,9 @@ export function propertiesOf(value: unknown): Readonly<Record<PropertyKey, unkno
 export function errorText(error: unknown): string {
   try {
     const message = isRecord(error) ? error.message : undefined;
+    // If a name has several addresses, Node.js reports a failed connection as an `AggregateError` without a message.
+    const errors = isRecord(error) && message === "" ? error.errors : undefined;
+    if (Array.isArray(errors)) return errors.map(errorText).join(", ");
     return typeof message === "string" ? message : String(error);
   } catch {
     // A getter or a proxy threw, or the value has no prototype.

@@ -13,6 +13,7 @@ import {
   type Channel,
   ConnectionRefusedError,
   type DialOptions,
+  errorText,
   type Hello,
   invalidArgument,
   onAbort,
@@ -192,7 +193,7 @@ function upgrade(attempt: Attempt, proofInput: ProofInput | undefined): Promise<
     const aborted = (): void => end(signal.reason);
     signal.addEventListener("abort", aborted, { once: true });
     // This event listener stays attached after a failure, because `terminate` emits another error.
-    webSocket.on("error", (error) => end(failed(address, error.message, error)));
+    webSocket.on("error", (error) => end(failed(address, errorText(error), error)));
     webSocket.on("unexpected-response", (_request, response) => {
       void readBody(response).then((body) => end(notUpgraded(attempt, proofInput, response, body)), end);
     });
@@ -276,7 +277,7 @@ async function requestChallenge(attempt: Attempt): Promise<ProofInput> {
     const request: ClientRequest = secure ? httpsRequest(url, settings) : httpRequest(url, settings);
     request.on("response", resolve);
     request.on("error", (error) =>
-      reject(signal.aborted ? signal.reason : failed(address, error.message, error)),
+      reject(signal.aborted ? signal.reason : failed(address, errorText(error), error)),
     );
     // An unsolicited 101 response closes the request without a "response" or an "error" event.
     request.on("close", () => reject(failed(address, "the connection closed without a response")));

@@ -82,12 +82,14 @@ const maxHeadersCount = 128;
 /**
  * A request to the native port. One read can hold 10,000 chunks of a body, and parsing them would block the node. A
  * request that may be chunked therefore poses as an upgrade, which makes Node.js stop parsing after the headers.
+ * An offer of another protocol than WebSocket, such as HTTP/2, is ignored (RFC 9110 §7.8).
  */
 export class UnchunkedRequest extends IncomingMessage {
   declare private isUpgrade: boolean;
 
   get upgrade(): boolean {
-    return this.isUpgrade || mayBeChunked(this);
+    const isSwitch = this.method === "CONNECT" || /\bwebsocket\b/i.test(this.headers.upgrade ?? "");
+    return (this.isUpgrade && isSwitch) || mayBeChunked(this);
   }
 
   set upgrade(isUpgrade: boolean) {
