@@ -1,10 +1,11 @@
 /** The storage layer frees the space that it no longer needs. */
-import { existsSync, mkdirSync, readdirSync, statSync, writeFileSync } from "node:fs";
+import fs, { existsSync, mkdirSync, readdirSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { systemRandom } from "@quorate/base";
 import { asIndex, type LogStore, type NodeId } from "@quorate/raft";
 import { openDirectory } from "@quorate/storage";
 import { describe, expect, it, vi } from "vitest";
+import { spaceOf } from "../../packages/storage/src/directory/files.ts";
 import { openLevelBatchStore } from "../../packages/storage/src/directory/levelBatchStore.ts";
 import { temporaryDirectory } from "../harness/temporaryDirectory.ts";
 import { bootstrapRecordOf, entry, nodeA, nodeB, persist } from "./builders.ts";
@@ -119,4 +120,15 @@ describe("Compaction", () => {
     await snapshotOf(store, at(9), "next");
     expect(store.snapshots.compactableTo).toBe(7);
   });
+});
+
+it.for([
+  { frsize: 4_096, bsize: MiB },
+  { frsize: undefined, bsize: 4_096 },
+])("counts blocks of 4 KiB on a volume with frsize $frsize and bsize $bsize", async (sizes) => {
+  const volume = { ...sizes, blocks: 4_096, bavail: 2_048, files: 0 };
+  using _ = vi
+    .spyOn(fs, "statfs")
+    .mockImplementation((...given) => Reflect.apply(given.at(-1) as () => void, null, [null, volume]));
+  expect(await spaceOf(".")).toMatchObject({ freeBytes: 8 * MiB, sizeBytes: 16 * MiB });
 });

@@ -341,8 +341,11 @@ export class DiskSnapshotFiles implements SnapshotFiles {
 /** Some file systems have no limit on the number of files. */
 export async function spaceOf(path: string): Promise<VolumeSpace & { readonly freeFiles: number }> {
   // Not every runtime has `statfs` in node:fs/promises, and a missing named import would fail to load.
-  const { bavail, blocks, bsize, files, ffree } = await promisify(fs.statfs)(path);
-  return { freeBytes: bavail * bsize, sizeBytes: blocks * bsize, freeFiles: files === 0 ? Infinity : ffree };
+  const stats: fs.StatsFs & { readonly frsize?: number } = await promisify(fs.statfs)(path);
+  const { bavail, blocks, files, ffree } = stats;
+  // Blocks are counted in units of `frsize` (statvfs(3)). On virtiofs, `bsize` is 256 times as large.
+  const unit = stats.frsize || stats.bsize;
+  return { freeBytes: bavail * unit, sizeBytes: blocks * unit, freeFiles: files === 0 ? Infinity : ffree };
 }
 
 export async function readAt(handle: FileHandle, offset: number, maxBytes: number): Promise<Buffer> {
