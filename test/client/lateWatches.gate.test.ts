@@ -1,3 +1,4 @@
+import { once } from "node:events";
 import type { Cluster } from "@quorate/client";
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
@@ -74,6 +75,36 @@ describe("a watch whose changes arrive late from a current node", () => {
       expect((await problemsOfBusyWatch(world, client, 0)).slice(-2)).toEqual(
         Array(2).fill(["WATCH_STALLED"]),
       );
+    }));
+
+  it("is a problem only of the recipe that owns it", () =>
+    virtualCluster({}, async (world) => {
+      const client = world.connect("app");
+      const blocked: string[] = [];
+      const onErrorOf = (name: string) => ({ onError: () => blocked.push(name) });
+      await client.namespace("team/").kv.cache("busy", onErrorOf("busy"));
+      await client.kv.cache("quiet", onErrorOf("quiet"));
+      void client.election("billing").lead(({ signal }) => once(signal, "abort"), onErrorOf("billing"));
+      world.inject({ kind: "slowLink", node: "app", bytesPerSecond: 250_000 });
+      const { kv } = world.node(world.leader as string).namespace("team/");
+      setInterval(() => kv.put("busy", "x".repeat(40_000)), 100);
+      await world.sleep(30_000);
+      expect(blocked).toEqual(["busy"]);
+    }));
+
+  it("is not reported if its consumer works in batches", () =>
+    virtualCluster({}, async (world) => {
+      const client = world.connect("app");
+      const watch = client.kv.watch({ prefix: "orders/" });
+      await watch.started();
+      const { kv } = world.node(world.leader as string);
+      await Promise.all(Array.from({ length: 300 }, (_, at) => kv.put(`orders/${at}`, "x".repeat(20_000))));
+      for (let count = 1; count <= 300; count += 1) {
+        await watch.next();
+        if (count % 25 !== 0) continue;
+        await world.sleep(2_000);
+        expect((await client.health()).problems).toEqual([]);
+      }
     }));
 
   it("is not reported if its own consumer holds the changes back", () =>

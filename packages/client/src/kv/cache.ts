@@ -30,6 +30,7 @@ import { asPartOf, enclosingWorks } from "../supervision/enclosingWork.ts";
 import type { Supervisor } from "../supervision/supervisor.ts";
 import type { SupervisedTask, TaskOptions } from "../supervision/task.ts";
 import { CacheListener } from "./cacheListener.ts";
+import { stallOf } from "./stallMonitor.ts";
 
 type CachePorts = RequestPorts & { readonly kv: KeyValueStore; readonly supervisor: Supervisor };
 /** Maps each changed key to its new entry, or to undefined if the key was deleted. */
@@ -218,7 +219,7 @@ export class Cache<T> implements KeyValueCache<T> {
         this.reloads += 1;
       }
       isCurrent = false;
-      await this.#watch(recovered);
+      await this.#watch(task, recovered);
     }, scope.signal);
   }
 
@@ -237,10 +238,11 @@ export class Cache<T> implements KeyValueCache<T> {
     this.#apply(updates, revision);
   }
 
-  async #watch(onStart: () => void): Promise<void> {
+  async #watch(task: SupervisedTask, onStart: () => void): Promise<void> {
     const updates: Updates<T> = new Map();
     const options = { from: this.revision + 1, progress: true, signal: this.#end.signal } as const;
     await using watch = this.#ports.kv.watch({ prefix: this.#prefix }, options);
+    task.followStall(() => stallOf(watch));
     // A watch that the nodes refuse keeps trying in silence, for example at a limit.
     await watch.started();
     onStart();

@@ -14,15 +14,23 @@ const moveIntervalMs = 60_000;
 const maxSilences = 3;
 
 interface Run {
-  readonly count: number;
-  readonly firstMs: number;
   readonly lastMs: number;
+}
+
+interface LateChanges extends Run {
+  /** The consumer's total wait at the last of these changes. */
+  readonly waitedMs: number;
+  /** By how much the consumer's waiting has exceeded its working. A slow consumer holds its own changes back. */
+  readonly lateMs: number;
 }
 
 export class StallMonitor {
   readonly #clock: Clock;
-  #lateChanges: Run | undefined;
-  #silences: Run | undefined;
+  #lateChanges: LateChanges | undefined;
+  #silences: (Run & { readonly count: number }) | undefined;
+  /** The sum of the consumer's finished waits. */
+  #waitedMs = 0;
+  #waitingSinceMs: number | undefined;
   #movedMs = -Infinity;
 
   constructor(clock: Clock) {
@@ -33,19 +41,34 @@ export class StallMonitor {
   get stall(): string | undefined {
     if (this.#lateMs >= reportAfterMs) {
       return (
-        "Its changes keep arriving more than 5 s late, because this client's link or event loop is too slow for " +
-        "them. Watch fewer keys, or write less to them."
+        "A watch has stalled. Its changes keep arriving more than 5 s late, because this client's link or event loop " +
+        "is too slow for them. Watch fewer keys, or write less to them."
       );
     }
     return (this.#ongoing(this.#silences)?.count ?? 0) < maxSilences
       ? undefined
-      : "Each connection goes silent before it delivers the next change. Check the MTU between this client and the nodes.";
+      : "A watch has stalled. Each connection goes silent before it delivers the next change. Check the MTU between " +
+          "this client and the nodes.";
   }
 
-  /** A late change counts only if the consumer `isWaiting`, because flow control holds changes back for a slow one. */
-  received(age: Age, isWaiting: boolean): void {
+  consumerWaits(): void {
+    this.#waitingSinceMs ??= this.#clock.nowMs();
+  }
+
+  consumerWorks(): void {
+    if (this.#waitingSinceMs !== undefined) this.#waitedMs += this.#clock.nowMs() - this.#waitingSinceMs;
+    this.#waitingSinceMs = undefined;
+  }
+
+  received(age: Age): void {
     if (age === "recent") this.#lateChanges = undefined;
-    else if (age === "late" && isWaiting) this.#lateChanges = this.#extended(this.#lateChanges);
+    if (age !== "late") return;
+    const lastMs = this.#clock.nowMs();
+    const waitedMs = this.#waitedMs + lastMs - (this.#waitingSinceMs ?? lastMs);
+    const before = this.#ongoing(this.#lateChanges) ?? { lastMs, waitedMs, lateMs: 0 };
+    const waitMs = waitedMs - before.waitedMs;
+    const workMs = lastMs - before.lastMs - waitMs;
+    this.#lateChanges = { lastMs, waitedMs, lateMs: Math.max(0, before.lateMs + waitMs - workMs) };
   }
 
   advanced(): void {
@@ -53,7 +76,7 @@ export class StallMonitor {
   }
 
   connectionWentSilent(): void {
-    this.#silences = this.#extended(this.#silences);
+    this.#silences = { lastMs: this.#clock.nowMs(), count: (this.#ongoing(this.#silences)?.count ?? 0) + 1 };
   }
 
   /** Returns true if the watch should move to another node now. */
@@ -63,19 +86,23 @@ export class StallMonitor {
     return true;
   }
 
-  /** How long changes have kept arriving late. */
   get #lateMs(): number {
-    const run = this.#ongoing(this.#lateChanges);
-    return run === undefined ? 0 : run.lastMs - run.firstMs;
+    return this.#ongoing(this.#lateChanges)?.lateMs ?? 0;
   }
 
-  #ongoing(run: Run | undefined): Run | undefined {
+  #ongoing<T extends Run>(run: T | undefined): T | undefined {
     return run !== undefined && this.#clock.nowMs() - run.lastMs < maxGapMs ? run : undefined;
   }
+}
 
-  #extended(run: Run | undefined): Run {
-    const lastMs = this.#clock.nowMs();
-    const { count = 0, firstMs = lastMs } = this.#ongoing(run) ?? {};
-    return { count: count + 1, firstMs, lastMs };
-  }
+const monitors = new WeakMap<object, () => string | undefined>();
+
+/** Lets `stallOf` read the stall of `watch`, without a member that an application would see. */
+export function exposeStall(watch: object, stall: () => string | undefined): void {
+  monitors.set(watch, stall);
+}
+
+/** Describes the stall of a watch that is open, if it has one. */
+export function stallOf(watch: object): string | undefined {
+  return monitors.get(watch)?.();
 }

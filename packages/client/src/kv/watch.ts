@@ -43,7 +43,7 @@ import type { Connection } from "../rpc/connection.ts";
 import { CallContext } from "../rpc/context.ts";
 import { errorOf } from "../rpc/retry.ts";
 import type { Router } from "../rpc/router.ts";
-import { StallMonitor } from "./stallMonitor.ts";
+import { exposeStall, StallMonitor, stallOf } from "./stallMonitor.ts";
 
 export interface WatchPorts {
   readonly router: Router;
@@ -107,6 +107,7 @@ class KeyWatch implements Watch<WatchEvent> {
     this.#clusterId = plan.from === 0 ? undefined : ports.router.clusterId;
     this.#queue = new WatchQueue((item) => this.#onConsumed(item));
     this.#monitor = new StallMonitor(ports.clock);
+    exposeStall(this, () => (this.#isOver ? undefined : this.#monitor.stall));
     const { signal } = plan;
     const abort = (): void => {
       const options = { cause: signal?.reason };
@@ -117,23 +118,23 @@ class KeyWatch implements Watch<WatchEvent> {
     void this.#run();
   }
 
-  get stall(): string | undefined {
-    return this.#monitor.stall;
-  }
-
   [Symbol.asyncIterator](): this {
     return this;
   }
 
   async next(): Promise<IteratorResult<WatchEvent, undefined>> {
     const result = this.#queue.next();
-    if (this.#queue.isAwaited) this.#release ??= this.#ports.hold();
+    if (this.#queue.isAwaited) {
+      this.#release ??= this.#ports.hold();
+      this.#monitor.consumerWaits();
+    }
     try {
       return await result;
     } finally {
       if (!this.#queue.isAwaited) {
         this.#release?.();
         this.#release = undefined;
+        this.#monitor.consumerWorks();
       }
     }
   }
@@ -261,7 +262,7 @@ class KeyWatch implements Watch<WatchEvent> {
         this.#onStarted(body.revision);
         return;
       case "changed":
-        this.#monitor.received(connection.lag.ageOf(body.revision), this.#queue.isAwaited);
+        this.#monitor.received(connection.lag.ageOf(body.revision));
         this.#changed(body.revision, body.changes, body.more);
         return;
       case "watchProgress":
@@ -452,8 +453,7 @@ export class Watches {
 
   /** Describes the first watch that has stalled, if there is one. */
   get stall(): string | undefined {
-    for (const { stall } of this.#open) if (stall !== undefined) return `A watch has stalled. ${stall}`;
-    return undefined;
+    return [...this.#open].map(stallOf).find((stall) => stall !== undefined);
   }
 
   /** Throws `INVALID_ARGUMENT`, `CLOSED` or `OVERLOADED`. Later errors are reported through the iterator. */

@@ -294,6 +294,7 @@ export class Supervisor implements TaskOwner {
     this.#isCutOff = false;
     const { signal } = this.#watching;
     while (await sleep(clock, probeIntervalMs, signal)) {
+      for (const task of this.#tasks) task.checkStall();
       const startMs = clock.nowMs();
       try {
         await probe({ timeoutMs: reportAfterMs, signal });

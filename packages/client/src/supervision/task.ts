@@ -119,6 +119,7 @@ export class SupervisedTask<Context = never> {
   readonly #startedMs: number;
   #isClosing = false;
   #attemptEndMs = -Infinity;
+  #stall: (() => string | undefined) | undefined;
 
   constructor(supervisor: TaskOwner, options: TaskOptions<Context>) {
     this.options = options;
@@ -213,6 +214,17 @@ export class SupervisedTask<Context = never> {
 
   clearProblem(key: unknown): void {
     this.#problems.delete(key);
+  }
+
+  /** Makes the stall of the task's watch a problem of the task. It replaces that of an earlier watch. */
+  followStall(stall: () => string | undefined): void {
+    this.#stall = stall;
+  }
+
+  checkStall(): void {
+    const stall = this.#stall?.();
+    if (stall === undefined) this.clearProblem("watch");
+    else this.setProblem("watch", new QuorateError("UNAVAILABLE", stall, { retryable: true }));
   }
 
   problems(): readonly Problem[] {

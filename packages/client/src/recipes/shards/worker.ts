@@ -10,6 +10,7 @@ import type { Attempts } from "@quorate/protocol";
 import type { Lease } from "../../api/lease.ts";
 import type { Shard, ShardRunOptions } from "../../api/shards.ts";
 import type { HealthMonitor } from "../../healthCheck.ts";
+import { stallOf } from "../../kv/stallMonitor.ts";
 import { checkOptions } from "../../options.ts";
 import { AttemptLog } from "../../supervision/attemptLog.ts";
 import type { RecipeMeter } from "../../supervision/meters.ts";
@@ -123,9 +124,9 @@ export class ShardWorker {
     };
     const { entries, revision } = await kv.list(keys, { signal });
     apply(assignmentIn(entries[0]));
-    for await (const event of kv.watch(keys, { from: revision + 1, signal })) {
-      apply(assignmentIn(event.kind === "put" ? event.entry : undefined));
-    }
+    const watch = kv.watch(keys, { from: revision + 1, signal });
+    this.#options.task.followStall(() => stallOf(watch));
+    for await (const event of watch) apply(assignmentIn(event.kind === "put" ? event.entry : undefined));
   }
 
   async #followWorkers(signal: AbortSignal): Promise<void> {
