@@ -45,6 +45,8 @@ it("an operator creates a user, rotates its token under load, and gets back in a
   expect(await quorate("delete --all --json")).toContain('"deleted":1');
   const first = await quorate("user add app --roles app");
   expect(await quorate("health", first)).toBe("healthy");
+  const refused = { code: 1, stdout: "", stderr: expect.stringContaining("The cluster refused this client") };
+  await expect(quorate("status", `${first.slice(0, -4)}AAAA`)).rejects.toMatchObject(refused);
   await expect(quorate("put config/a v --format text", first)).rejects.toThrow(
     'The user "app" does not have write permission for "config/a".',
   );

@@ -22,6 +22,8 @@ export interface RawMethods {
   request(body: RequestBody): Promise<SuccessBody>;
   /** Resolves with undefined if the node does not respond. Never rejects. */
   status(endpoint: string): Promise<ReportedStatus | undefined>;
+  /** Returns the error of every call, if the nodes have refused this client. */
+  refusal(): Error | undefined;
 }
 
 export function rawMethods(ports: RequestPorts, router: Router, writer: Writer): RawMethods {
@@ -35,6 +37,7 @@ export function rawMethods(ports: RequestPorts, router: Router, writer: Writer):
       const response = await router.fetchStatus(endpoint);
       return response.kind === "answered" ? response.status : undefined;
     },
+    refusal: () => router.refusal(),
   };
 }
 

@@ -38,6 +38,8 @@ interface StatusReading {
 
 async function readStatus(cluster: ClientCluster): Promise<StatusReading> {
   const first = await cluster.status();
+  const refusal = cluster.raw.refusal();
+  if (refusal !== undefined) throw refusal;
   if (first.leader === null) return { status: first, alarms: null };
   try {
     // The nodes still name their leader for a moment after the quorum is lost.
@@ -146,7 +148,7 @@ function outageFailure(status: ClusterStatus, endpoints: readonly string[]): Com
   if (status.nodes.every((node) => node.role === "unreachable")) {
     return new CommandFailure(
       exitCodes.unavailable,
-      `Cannot reach any node at ${endpoints.join(", ")}. Check that the cluster is running, and check --endpoints and the credentials.`,
+      `Cannot reach any node at ${endpoints.join(", ")}. Check that the cluster is running, and check --endpoints.`,
     );
   }
   if (status.leader === null) {

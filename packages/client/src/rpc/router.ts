@@ -324,7 +324,7 @@ export class Router {
       return result?.kind === "answered" ? result.status : undefined;
     };
     const found = await surveyClusters({ clock, connect, statusOf }, this.endpointSet.configured);
-    if (found.kind === "undecided") return this.#refusal();
+    if (found.kind === "undecided") return this.refusal();
     // The other search may have finished its survey meanwhile.
     if (found.kind === "newest" && this.#needsSurvey) {
       this.#switchTo(found.status);
@@ -368,7 +368,7 @@ export class Router {
     if (replacement !== undefined) this.#considerSwitch(replacement, mayStillRun);
     for (const pending of this.#statusRequests.values()) void pending.then(this.#keepLateStatus);
     const isGone = !mayStillRun && replacement === undefined;
-    return this.#successor(others) ?? this.#refusal() ?? (isGone ? this.#wrongCluster() : undefined);
+    return this.#successor(others) ?? this.refusal() ?? (isGone ? this.#wrongCluster() : undefined);
   }
 
   /**
@@ -495,7 +495,7 @@ export class Router {
     const seesOther = [...this.#pool.open.values()].some((open) => this.#isInOtherCluster(open));
     const leader = seesOther ? await this.#searchLeader() : undefined;
     if (connection === undefined || !this.#isUsable(connection)) {
-      return leader instanceof QuorateError ? leader : this.#refusal();
+      return leader instanceof QuorateError ? leader : this.refusal();
     }
     this.#home.use(connection);
     this.#warmConnections.start();
@@ -533,7 +533,7 @@ export class Router {
     return first < 0 ? candidates.length : Math.max(1, first);
   }
 
-  #refusal(): QuorateError | undefined {
+  refusal(): QuorateError | undefined {
     const code = this.endpointSet.refusalCode;
     if (code === undefined) return undefined;
     return new QuorateError(code, `The cluster refused this client: ${this.endpointSet.report()}.`);
