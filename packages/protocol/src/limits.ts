@@ -197,7 +197,7 @@ export interface StoreLimits {
   readonly historyRevisions: number;
   /**
    * Maximum size of that history: replaced and deleted values, their keys, and an overhead per change. Unless you set
-   * another size, it is an eighth of the quota, and at least 8 MiB.
+   * another size, it is an eighth of the quota, and at least 16 MiB (8 MiB at cluster version 1).
    */
   readonly historyBytes: number;
   /** Maximum size of all keys, values, held leases and waiters. A request that would exceed the quota is rejected. */
@@ -208,7 +208,10 @@ export type StoreLimitName = keyof StoreLimits;
 
 export const storeLimitNames: readonly StoreLimitName[] = ["historyRevisions", "historyBytes", "quotaBytes"];
 
-/** The whole store is held in memory, and can take several times `quotaBytes` while a snapshot is written. */
+/**
+ * The limits of cluster version 1. The whole store is held in memory, and can take several times `quotaBytes` while a
+ * snapshot is written.
+ */
 export const defaultStoreLimits: StoreLimits = {
   historyRevisions: 100_000,
   historyBytes: 8_388_608,

@@ -216,3 +216,16 @@ describe("a key with more changes than fit in one history page", () => {
     }
   });
 });
+
+it.for([
+  { limits: {}, MiB: [8, 16] },
+  { limits: { quotaBytes: 2 ** 28 }, MiB: [32, 32] },
+  { limits: { historyBytes: 2 ** 20 }, MiB: [1, 1] },
+])("with the limits $limits, holds $MiB MiB at cluster versions 1 and 2", ({ limits, MiB }) => {
+  const log = createLog();
+  log.run({ kind: "setLimits", limits: { historyRevisions: 50, ...limits } });
+  const before = log.state.limits.historyBytes;
+  log.run({ kind: "raiseVersion", leaderTerm: 1, version: 2, release: "0.2.0" });
+  log.run({ kind: "setLimits", limits: { historyRevisions: 60 } });
+  expect([before, log.state.limits.historyBytes].map((bytes) => bytes / 2 ** 20)).toEqual(MiB);
+});

@@ -29,6 +29,7 @@ export const warningCodes = [
   "QUOTA_LOW",
   "MEMORY_LOW",
   "LIMIT_NEAR",
+  "HISTORY_SHORT",
   "WITNESS_FULL",
   "GRACE_PERIOD",
   "PEERS_INCOMPLETE",

@@ -52,18 +52,25 @@ const visitsPerStep = 256;
 
 /** Lowering the quota below the current size deletes nothing. The store only rejects further growth. */
 export function setLimits({ state }: ApplyContext, limits: Partial<StoreLimits>): CommandResult {
-  const follows = state.limits.historyBytes === defaultHistoryBytes(state.limits);
+  const follows = state.limits.historyBytes === defaultHistoryBytes(state.limits, state.version);
   const historyBytes = follows
-    ? defaultHistoryBytes({ ...state.limits, ...limits })
+    ? defaultHistoryBytes({ ...state.limits, ...limits }, state.version)
     : state.limits.historyBytes;
   state.limits = { ...state.limits, historyBytes, ...limits };
   compactHistory(state.history, state.limits);
   return { kind: "limitsSet", limits: state.limits };
 }
 
-function defaultHistoryBytes({ quotaBytes }: StoreLimits): number {
+/** Lets a history of the default size follow a new cluster version. */
+export function upgradeLimits(state: StoreState, oldVersion: number): void {
+  if (state.limits.historyBytes !== defaultHistoryBytes(state.limits, oldVersion)) return;
+  state.limits = { ...state.limits, historyBytes: defaultHistoryBytes(state.limits, state.version) };
+}
+
+function defaultHistoryBytes({ quotaBytes }: StoreLimits, version: number): number {
   const [, maxBytes] = storeLimitBounds.historyBytes;
-  return Math.min(maxBytes, Math.max(defaultStoreLimits.historyBytes, Math.floor(quotaBytes / 8)));
+  const minBytes = (version >= 2 ? 2 : 1) * defaultStoreLimits.historyBytes;
+  return Math.min(maxBytes, Math.max(minBytes, Math.floor(quotaBytes / 8)));
 }
 
 /** Returns the bytes that a grant or a waiter counts towards the quota. */

@@ -1,6 +1,7 @@
 /** The cluster version, which is replicated. See `latestClusterVersion` in the command table. */
 import { type RequiredVersion, unsupportedVersion } from "@quorate/base/pure";
 import type { CommandOf, Malformed } from "@quorate/protocol";
+import { upgradeLimits } from "./limits.ts";
 import type { ApplyContext, StoreState } from "./state.ts";
 
 /** Thrown at an entry or a snapshot that needs a later release. Skipping it would make this store differ. */
@@ -16,7 +17,10 @@ export function raiseVersion(
   { state, term }: ApplyContext,
   { leaderTerm, ...required }: CommandOf<"raiseVersion">,
 ): void {
-  if (leaderTerm === term && required.version > state.version) setVersion(state, required);
+  const { version } = state;
+  if (leaderTerm !== term || required.version <= version) return;
+  setVersion(state, required);
+  upgradeLimits(state, version);
 }
 
 /** Throws `UnsupportedVersionError` if this release does not support the version. */
