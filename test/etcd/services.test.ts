@@ -68,6 +68,26 @@ it("a node without a leader ends its watches, starts no others, and reports no l
     );
   }));
 
+it("streams that require a leader end within three election timeouts of its loss, and no others do", () =>
+  virtualCluster({}, async (world) => {
+    await callNode(world, "n1", "LeaseGrant", { ID: 1n, TTL: 60 });
+    const watch = await callNode(world, "n1", "Watch", { create_request: { key: "k" } });
+    const keepAlive = await callNode(world, "n1", "LeaseKeepAlive", { ID: 1n });
+    const other = await callNode(world, "n1", "Watch", { create_request: { key: "k" } });
+    for (const call of [watch, keepAlive]) call.requiresLeader = true;
+    const services = servicesOf(world, "n1");
+    for (const name of ["n2", "n3"]) world.crash(name);
+    await world.until(() => services?.backend.node.status().leader === undefined);
+    await world.sleep(1_000);
+    const late = Object.assign(new VirtualCall(services, "Watch"), { requiresLeader: true });
+    late.request({ create_request: { key: "k" } });
+    await world.sleep(10);
+    expect([watch, keepAlive, late, other].map(({ error }) => error?.message)).toEqual([
+      ...Array(3).fill("etcdserver: no leader"),
+      undefined,
+    ]);
+  }));
+
 it("a watch that requires a leader can be resumed during a failover", () =>
   virtualCluster({}, async (world) => {
     const node = world.nodes.find((name) => name !== world.leader) as string;

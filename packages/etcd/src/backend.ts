@@ -25,6 +25,7 @@ export interface Backend {
   /** The advertised URL of this node's etcd port. */
   readonly clientUrl: string;
   readonly minLeaseTtlMs: number;
+  readonly electionTimeoutMaxMs: number;
   /** The limits of the port that serves Quorate's own protocol. The same limits apply to the etcd port. */
   readonly limits: Readonly<
     Record<"maxRequestsPerConnection" | "maxWatchesPerConnection" | "maxUnsentBytes", number>

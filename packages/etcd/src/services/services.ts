@@ -43,6 +43,8 @@ const unaryMethods: {
 };
 
 const maxUnverifiedWaits = 256;
+/** As in etcd, a stream that requires a leader outlasts this many election timeouts without one. */
+const leaderlessTimeouts = 3;
 /**
  * etcd's Go client resumes a watch at any of its endpoints after a timeout, but gives up after "no leader". A node that
  * is not current therefore reports timeouts. A client that keeps returning for this long, which outlasts a large write
@@ -60,6 +62,10 @@ export class Services {
   /** For each connection, when its watches were refused first and last in a row. */
   readonly #refusals = new WeakMap<object, { readonly firstMs: number; readonly lastMs: number }>();
   #unverifiedWaits = 0;
+  /** Set from the loss of the leader until the next one is known. */
+  #cancelLeaderWait: Cancel | undefined;
+  /** True if that has taken too long. */
+  #isLeaderless = false;
   #isClosed = false;
 
   constructor(backend: Backend) {
@@ -70,6 +76,7 @@ export class Services {
       keepAlivesInFlight: 0,
     };
     this.#stopObserving = backend.node.observe((event) => {
+      if (event.kind === "roleChanged") this.#leaderChanged(event.leader !== undefined);
       if (event.kind === "currentChanged" && !event.isCurrent) this.#fellBehind();
     });
   }
@@ -88,7 +95,7 @@ export class Services {
     const { caller } = call;
     const { clock, node, store } = this.backend;
     // A client does not resume a stream that fails here, so a stream waits during an election or a restart.
-    const mayWait = isStream(method) && (node.isCurrent || !node.hasCaughtUp);
+    const mayWait = isStream(method) && !this.#isLeaderless;
     if (call.requiresLeader && !mayWait && node.status().leader === undefined) throw etcdError("noLeader");
     if (method === "Check") {
       return unary(call, (request) => health(this.backend, request as RequestOf<"Check">));
@@ -131,6 +138,7 @@ export class Services {
   close(): void {
     this.#isClosed = true;
     this.#stopObserving();
+    this.#cancelLeaderWait?.();
     for (const [call, method] of this.#calls) call.end(etcdError(isStream(method) ? "stopped" : "timedOut"));
   }
 
@@ -175,16 +183,25 @@ export class Services {
     return etcdError(nowMs - firstMs < resumeWithinMs ? "timedOut" : "noLeader");
   }
 
-  /**
-   * Ends the watches, which clients resume on another node. Keep-alives continue while there is a leader, because it
-   * answers them.
-   */
-  #fellBehind(): void {
-    const hasLeader = this.backend.node.status().leader !== undefined;
-    for (const [call, method] of this.#calls) {
-      if (!hasLeader && call.requiresLeader && isStream(method)) call.end(etcdError("noLeader"));
-      else if (method === "Watch") call.end(etcdError("timedOut"));
+  #leaderChanged(hasLeader: boolean): void {
+    const { clock, node, electionTimeoutMaxMs } = this.backend;
+    if (hasLeader) {
+      this.#cancelLeaderWait?.();
+      this.#cancelLeaderWait = undefined;
+      this.#isLeaderless = false;
+    } else if (node.hasCaughtUp) {
+      this.#cancelLeaderWait ??= clock.after(leaderlessTimeouts * electionTimeoutMaxMs, () => {
+        this.#isLeaderless = true;
+        for (const [call, method] of this.#calls) {
+          if (call.requiresLeader && isStream(method)) call.end(etcdError("noLeader"));
+        }
+      });
     }
+  }
+
+  /** Ends the watches, which clients resume on another node. Keep-alives continue, because the leader answers them. */
+  #fellBehind(): void {
+    for (const [call, method] of this.#calls) if (method === "Watch") call.end(etcdError("timedOut"));
   }
 }
 
