@@ -1,19 +1,21 @@
 /** The calls that the public API lacks, for protocol adapters such as the etcd API and for the command line. */
 
+import { invalidArgument, showValue } from "@quorate/base";
 import {
   type Command,
   type CommandResult,
+  isMessageId,
   keyAfter,
   type QueueReport,
   type ReportedStatus,
   type RequestBody,
   textOfByteString,
 } from "@quorate/protocol";
-import { prefixBytes } from "./encoding/keys.ts";
+import { keyBytes, prefixBytes } from "./encoding/keys.ts";
 import { collect } from "./encoding/paging.ts";
 import { type RequestPorts, runCall, type SuccessBody, unexpectedResponse } from "./rpc/retry.ts";
 import type { Router } from "./rpc/router.ts";
-import type { Writer } from "./session/writer.ts";
+import { errorOfResult, type Writer } from "./session/writer.ts";
 
 /** Methods that send raw commands and requests to the leader. */
 export interface RawMethods {
@@ -50,6 +52,15 @@ export async function listQueues(raw: RawMethods, prefix: string, limit: number)
     return { items: body.queues, more: body.more };
   });
   return items.map(({ name }) => textOfByteString(name));
+}
+
+/** Unlike `queue.cancel`, spares a message that has been redriven. Returns false if there is no such dead letter. */
+export async function deleteDeadLetter(raw: RawMethods, queue: string, id: string): Promise<boolean> {
+  if (!isMessageId(id)) throw invalidArgument(`${showValue(id)} is not a message id.`);
+  const range = { name: keyBytes(queue, "queue name"), from: Number(id), to: Number(id) };
+  const result = await raw.execute({ kind: "purgeMessages", state: "dead", ...range });
+  if (result.kind !== "messagesChanged") throw errorOfResult(result, false);
+  return result.count > 0;
 }
 
 /** Describes the alarms of the jobs that the user may see. Each request lets the leader check more jobs. */
