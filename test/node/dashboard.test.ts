@@ -1,5 +1,5 @@
-import { propertiesOf } from "@quorate/base";
-import type { Cluster } from "@quorate/client";
+import { notice, propertiesOf } from "@quorate/base";
+import { type Cluster, connect } from "@quorate/client";
 import { join } from "@quorate/node";
 import type { AssembledNode } from "@quorate/node/internal";
 import { virtualCluster } from "@quorate/sim";
@@ -11,8 +11,10 @@ import type {
   MessageRow,
   Page,
   RunRow,
+  Status,
 } from "../../packages/node/src/dashboard/browser/model.ts";
 import { sampleOf } from "../../packages/node/src/dashboard/browser/traffic.ts";
+import { warningLines } from "../../packages/node/src/dashboard/dashboard.ts";
 
 async function start(options: { ui?: boolean; secret?: string } = { ui: true }) {
   const cluster = await join({
@@ -64,9 +66,9 @@ it("an embedded node has no dashboard by default", async () => {
 it("an action requires POST, the custom header and the origin of a member", async () => {
   const secret = "a-secret-that-is-long-enough";
   const { cluster, base } = await start({ ui: true, secret });
-  await cluster.lease.acquire("x");
+  const { term } = await cluster.lease.acquire("x");
   const send = (method: string, headers: object) =>
-    fetch(`${base}/ui/api/break?name=x`, {
+    fetch(`${base}/ui/api/break?name=x&terms=${term}`, {
       method,
       headers: { ...headers, authorization: `Bearer ${secret}` },
     });
@@ -78,7 +80,7 @@ it("an action requires POST, the custom header and the origin of a member", asyn
     expect((await send("OPTIONS", { origin })).headers.has("access-control-allow-origin")).toBe(false);
   }
   expect(await cluster.lease.get("x")).toMatchObject({ state: "held" });
-  expect(await (await send("POST", { ...marked, origin: base })).json()).toBe(true);
+  expect(await (await send("POST", { ...marked, origin: base })).json()).toBe(1);
 });
 
 it("only the dashboard's routes accept the origin of a member", async () => {
@@ -94,7 +96,8 @@ it("pages and values are bounded, and a cursor cannot leave the prefix", async (
   const { cluster, get } = await start();
   const keys = Array.from({ length: 150 }, (_, at) => `é/${100 + at}`);
   await Promise.all([...keys, "ü"].map((key) => cluster.kv.put(key, "v".repeat(1_000))));
-  const first = await get(`keys?prefix=é/&open=é/101&cursor=${btoa("a")}`);
+  const open = (await get("keys?prefix=é/")).rows[1]?.id;
+  const first = await get(`keys?prefix=é/&open=${open}&cursor=${btoa("0")}`);
   const second = await get(`keys?prefix=é/&cursor=${first.next}`);
   expect([...first.rows, ...second.rows].map(({ name }) => name)).toEqual(keys);
   expect([first.rows.length, second.next]).toEqual([100, undefined]);
@@ -236,18 +239,73 @@ it("pages dead letters, bounds their bodies and redrives them", async () => {
   expect(first.rows[0]?.format).toBe("text");
   expect(second.rows.map(({ reason }) => reason)).toEqual(["é25", "é26", "é27", "é28", "é29"]);
   expect((await get("messages?state=dead&prefix=qq")).rows).toEqual([]);
-  for (const query of ["name=q&action=purge", "name=q%23&action=pause", "action=pause"]) {
+  for (const query of [
+    "name=q&action=purge",
+    "name=q%23&action=pause",
+    "action=pause",
+    "name=q&action=delete",
+  ]) {
     expect((await post(`queue?${query}`)).status).toBe(400);
   }
   const [one, two] = second.rows.map(({ id }) => `&id=${id}`);
   for (const [action, result] of [
     [`redrive${one}`, 1],
-    [`cancel${two}`, true],
+    [`delete${two}`, true],
     ["redrive", 28],
   ]) {
     expect(await (await post(`queue?name=q&action=${action}`)).json()).toBe(result);
   }
   await alarms().toEqual([]);
+});
+
+it("deletes a message only while it is dead", async () => {
+  const { cluster, post } = await start();
+  const queue = cluster.queue("q");
+  for (const body of [1, 2]) {
+    await queue.send(body);
+    await (await queue.receive()).fail("no");
+  }
+  const id = (await queue.peek("dead"))[0]!.id;
+  await queue.redrive({ id });
+  expect(await (await post(`queue?name=q&action=delete&id=${id}`)).json()).toBe(false);
+  expect((await post(`queue?name=q&action=delete&id=${"0".repeat(16)}`)).status).toBe(400);
+  expect(await queue.stats()).toMatchObject({ ready: 1, dead: 1 });
+});
+
+it("cuts a value between two characters", async () => {
+  const { cluster, get } = await start();
+  await cluster.kv.put("long", "鍵".repeat(100));
+  expect((await get("keys?prefix=long")).rows[0]?.value).toBe(`${"鍵".repeat(53)}…`);
+});
+
+it("tells a user only of the hidden rows that the user may read, and of the warnings that its client gets", async () => {
+  const { cluster, get } = await start({ ui: true, secret: "a-secret-that-is-long-enough" });
+  await cluster.roles.add("app", { read: ["app/", "config/"] });
+  const token = String(await cluster.users.add("app", { roles: ["app"] }));
+  const elsewhere = async (as?: string) => (await get("queues?filtered&prefix=config/", as)).elsewhere;
+  await cluster.queue("other/q").send(1);
+  expect([await elsewhere(token), await elsewhere()]).toEqual([[], [""]]);
+  await cluster.queue("app/q").send(1);
+  expect(await elsewhere(token)).toEqual(["app/"]);
+
+  await cluster.setLimits({ quotaBytes: 65_536 });
+  await cluster.kv.put("large", "v".repeat(60_000));
+  await using client = connect({ endpoints: [cluster.node.address], token });
+  const { nodes } = await client.status();
+  expect(nodes[0]?.warnings.map(({ code }) => code)).toEqual(["WRITES_REFUSED"]);
+  expect((await get<Status>("status", token)).alarms).toEqual(warningLines(nodes));
+  expect((await get<Status>("status")).alarms.join()).toContain("% of its quota");
+});
+
+it("shows equal warnings of several nodes in one line", () => {
+  const broken = notice("LINK_BROKEN", "No link to d.");
+  expect(
+    warningLines([
+      { id: "a", warnings: [notice("QUOTA_LOW", "91%"), broken] },
+      { id: "b", warnings: [notice("QUOTA_LOW", "92%"), notice("LINK_BROKEN", "No link to e.")] },
+      { id: "c", warnings: [notice("QUOTA_LOW", "91%"), broken] },
+    ]),
+  ).toEqual(["Nodes a, b, c: 91%", "Nodes a, c: No link to d.", "Node b: No link to e."]);
 });
 
 it("shows a held-back message with its ordering key", async () => {

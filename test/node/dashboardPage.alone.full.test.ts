@@ -181,10 +181,6 @@ it("a failing job raises an alarm that leads to its error, and can be run, cance
   job = ({ signal }) => once(signal, "abort").then(() => signal.throwIfAborted());
   await confirm(button(`Run now: ${name}`));
   await page.getByRole("button", { name: /^Cancel run/ }).waitFor();
-  const [alarms, list] = await Promise.all(
-    [page.locator(".alarms"), page.locator("main > .card").first()].map((each) => each.boundingBox()),
-  );
-  expect(alarms!.y + alarms!.height).toBeLessThan(list!.y);
   await shows(card("History"), /\d\d:\d\d:\d\d [A-Z]{3}/);
   await screenshot("schedule");
   await confirm(page.getByRole("button", { name: /^Cancel run/ }));
@@ -219,6 +215,7 @@ it("a dead letter raises an alarm, shows its reason and is redriven", async () =
   const message = await queue.receive();
   expect(message.body).toEqual({ text: html });
   await message.ack();
+  await page.locator("h1").hover();
   await shows(card("Dead letters"), "No dead letters.");
   await expect.poll(() => page.locator(".alarms").textContent(), polling).not.toContain("webhooks");
 });
@@ -313,7 +310,7 @@ it("lets a reader browse 100,000 keys of a node in a worker, and shows HTML as t
   await cluster.kv.put("app/k199999", "changed");
   await shows(card("Keys"), "changed");
   await page.locator(":focus").fill("other/");
-  await shows(card("Keys"), "does not have read permission");
+  await shows(card("Keys"), 'no read permission for the keys under "other/"');
   await cluster.users.remove("ada");
   await page.getByText("invalid or was revoked.").and(page.getByRole("alert")).waitFor();
 });

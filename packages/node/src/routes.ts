@@ -57,10 +57,7 @@ type Route =
       handle(node: Opened, request: HttpRequest, guard: Guard): ReturnType<HttpRoutes>;
     };
 
-const page: Route = {
-  access: "public",
-  handle: ({ sources }, { headers }) => pageResponse(sources, String(headers.host)),
-};
+const page: Route = { access: "public", handle: ({ sources }, request) => pageResponse(sources, request) };
 const asset: Route = { access: "public", handle: (_node, { path }) => ({ queued: assetResponse(path) }) };
 
 function view(access: AccessLevel, rows: View<unknown>): Route {

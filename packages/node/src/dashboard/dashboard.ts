@@ -1,15 +1,18 @@
 /** Answers the requests of the dashboard. The node does work for the dashboard only while a page is open. */
 
-import { invalidArgument, onAbort, QuorateError, type Steps } from "@quorate/base";
-import type { Cluster, ClusterStatus } from "@quorate/client";
+import { invalidArgument, onAbort, QuorateError, type Steps, type WarningCode } from "@quorate/base";
+import type { ClusterStatus, NodeReport } from "@quorate/client";
+import { type ClientCluster, deleteDeadLetter } from "@quorate/client/internal";
 import type { Guard } from "@quorate/kv";
 import { notCaughtUp } from "@quorate/kv";
 import {
   type AccessLevel,
+  type ByteString,
   mayRead,
   mayWrite,
   prefixRange,
   type Requirement,
+  recipeKey,
   singleKeyRange,
   textOfByteString,
 } from "@quorate/protocol";
@@ -18,9 +21,9 @@ import type { HttpRequest, HttpResponse } from "@quorate/transport";
 import type { AssembledNode } from "../assembleNode.ts";
 import type { MetricSources } from "../http/metrics.ts";
 import type { AlarmScan } from "../jobs/jobAlarms.ts";
-import type { Load, Member, Page, ProcessAction, Status } from "./browser/model.ts";
+import type { JobAlarms, Load, Member, Page, ProcessAction, Status } from "./browser/model.ts";
 import { processSupervision } from "./supervision.ts";
-import { readRows, type View, type ViewRequest } from "./views.ts";
+import { maxCandidates, readRows, type View, type ViewRequest } from "./views.ts";
 
 export type DashboardSources = MetricSources & Pick<AssembledNode, "status" | "local" | "node">;
 type Render = (
@@ -43,6 +46,15 @@ const processActions: readonly ProcessAction[] = [
   "reconnect",
 ];
 const maxShownAlarms = 50;
+const maxShownPrefixes = 100;
+/** The warnings that a node reports to every user. The others can name the leases of other users. */
+const publicCodes: readonly WarningCode[] = [
+  "WRITES_STALLED",
+  "WRITES_REFUSED",
+  "OTHER_CLUSTER",
+  "LINK_BROKEN",
+  "DISK_LOW",
+];
 
 export class Dashboard {
   readonly #sources: DashboardSources;
@@ -79,13 +91,14 @@ export class Dashboard {
   }
 
   alarms(request: HttpRequest, guard: Guard): Promise<HttpResponse> {
-    return this.#read(request, guard, "user", this.#alarms.read(maxShownAlarms, guard));
+    return this.#read(request, guard, "user", jobAlarmsOf(this.#alarms, guard));
   }
 
   list(view: View<unknown>, request: HttpRequest, guard: Guard): Promise<HttpResponse> {
     const { query } = request;
     const { host, clock } = this.#sources;
-    const prefix = Buffer.from(query.get("prefix") ?? "").toString("latin1");
+    const prefix = byteStringOfText(query.get("prefix") ?? "");
+    // A cursor omits the prefix. It therefore cannot leave the range, and a long prefix is not sent twice.
     const cursor = Buffer.from(query.get("cursor") ?? "", "base64url").toString("latin1");
     const range = prefixRange(view.root === undefined ? "" : view.root + prefix);
     const selected = query.has("exact") ? singleKeyRange(range.from) : range;
@@ -98,9 +111,15 @@ export class Dashboard {
     };
     function* page(): Steps<Page<unknown>> {
       const rest = selected === range &&
-        cursor.startsWith(range.from) && { [view.isDescending ? "to" : "from"]: cursor };
+        cursor !== "" && { [view.isDescending ? "to" : "from"]: range.from + cursor };
       const { rows, next } = yield* readRows(host.store, view, { ...selected, ...rest }, asked);
-      return { rows, next: next && Buffer.from(next, "latin1").toString("base64url"), nowMs: clock.wallMs() };
+      const isHiding = rows.length === 0 && cursor === "" && prefix !== "" && query.has("filtered");
+      return {
+        rows,
+        next: next && Buffer.from(next.slice(range.from.length), "latin1").toString("base64url"),
+        elsewhere: isHiding ? yield* prefixesWithRows(view, asked, guard) : [],
+        nowMs: clock.wallMs(),
+      };
     }
     return this.#read(request, guard, view.root === undefined ? "monitor" : [mayRead(range)], page());
   }
@@ -112,9 +131,15 @@ export class Dashboard {
     );
   }
 
+  /** Breaks only the grants that the page has shown, and returns how many of them were still held. */
   breakLease(request: HttpRequest, guard: Guard): Promise<HttpResponse> {
     const { query, signal } = request;
-    return this.#act(request, guard, (cluster) => cluster.lease.break(query.get("name") ?? "", { signal }));
+    const terms = query.get("terms")?.split(",", maxCandidates) ?? [];
+    return this.#act(request, guard, async ({ lease }) => {
+      const name = query.get("name") ?? "";
+      const breaks = terms.map((term) => lease.break(name, { ifTerm: Number(term), signal }));
+      return (await Promise.all(breaks)).filter((wasHeld) => wasHeld).length;
+    });
   }
 
   schedule(request: HttpRequest, guard: Guard): Promise<HttpResponse> {
@@ -134,8 +159,8 @@ export class Dashboard {
     return this.#act(request, guard, (cluster) => {
       const queue = cluster.queue(query.get("name") ?? "");
       const id = query.get("id");
-      const action = chosen(query, ["pause", "resume", "redrive", "cancel"]);
-      if (action === "cancel") return queue.cancel(id ?? "", { signal });
+      const action = chosen(query, ["pause", "resume", "redrive", "delete"]);
+      if (action === "delete") return deleteDeadLetter(cluster.raw, queue.name, id ?? "");
       return queue[action]({ signal, ...(id !== null && { id }) });
     });
   }
@@ -188,7 +213,7 @@ export class Dashboard {
   async #act(
     { caller }: HttpRequest,
     guard: Guard,
-    action: (cluster: Cluster) => Promise<unknown>,
+    action: (cluster: ClientCluster) => Promise<unknown>,
   ): Promise<HttpResponse> {
     const user = guard.principal?.user;
     if (this.#actions.filter((each) => each === user).length >= maxActions) {
@@ -213,6 +238,66 @@ function chosen<const Action>(query: URLSearchParams, actions: readonly Action[]
   return action;
 }
 
+function byteStringOfText(text: string): ByteString {
+  return Buffer.from(text).toString("latin1");
+}
+
+/** Returns the prefixes of the user's roles. Those with write permission come first, because they hold its jobs. */
+function prefixesOf({ store }: DashboardSources["host"], guard: Guard): ByteString[] {
+  const { users, roles } = store.access;
+  const own = users.get(guard.principal?.user ?? "")?.roles ?? [];
+  const permissions = own.flatMap((role) => roles.get(role)?.permissions ?? []).slice(0, maxShownPrefixes);
+  const writable = permissions.filter(({ access }) => access === "write");
+  return [...new Set([...writable, ...permissions].map(({ prefix }) => prefix))];
+}
+
+/** Returns the widest prefixes that the user may read, and under which `view` has a row. */
+function* prefixesWithRows(view: View<unknown>, asked: ViewRequest, guard: Guard): Steps<string[]> {
+  const rangeOf = (prefix: ByteString) => prefixRange((view.root ?? "") + prefix);
+  const isReadable = (prefix: ByteString) => guard.lacks([mayRead(rangeOf(prefix))]) === undefined;
+  // The first item may be the hidden folder of internal keys.
+  const start = { ...view, pageSize: 2 };
+  const found: ByteString[] = [];
+  for (const prefix of isReadable("") ? [""] : prefixesOf(asked.host, guard)) {
+    const range = rangeOf(prefix);
+    const { rows } = yield* readRows(asked.host.store, start, range, { ...asked, prefix: range.from });
+    if (rows.length > 0) found.push(prefix);
+  }
+  return found.filter(isReadable).map(textOfByteString);
+}
+
+function* jobAlarmsOf(scan: AlarmScan, guard: Guard): Steps<JobAlarms> {
+  const found = yield* scan.read(maxShownAlarms, guard);
+  const alarms = found.alarms.map(({ kind, name, message, error }) => {
+    const key = byteStringOfText(kind === "lead" ? name : recipeKey(kind, name));
+    return { kind, name, message, error, isReadable: guard.lacks([mayRead(prefixRange(key))]) === undefined };
+  });
+  return { ...found, alarms };
+}
+
+/** Returns one line for each warning, with the nodes that report it. */
+export function warningLines(nodes: readonly Pick<NodeReport, "id" | "warnings">[]): string[] {
+  const lines = new Map<string, { readonly ids: Set<string | null>; readonly message: string }>();
+  for (const { id, warnings } of nodes) {
+    for (const { code, message } of warnings) {
+      // All nodes describe the same store, but their figures differ while it changes.
+      const key = code === "QUOTA_LOW" ? code : message;
+      const line = lines.get(key) ?? { ids: new Set(), message };
+      line.ids.add(id);
+      lines.set(key, line);
+    }
+  }
+  return [...lines.values()].map(
+    ({ ids, message }) => `${ids.size === 1 ? "Node" : "Nodes"} ${[...ids].join(", ")}: ${message}`,
+  );
+}
+
+function stateLine(nodes: readonly Pick<Member, "id">[], state: string): string[] {
+  const ids = nodes.map(({ id }) => id).join(", ");
+  if (nodes.length === 0) return [];
+  return [nodes.length === 1 ? `Node ${ids} is ${state}.` : `Nodes ${ids} are ${state}.`];
+}
+
 /** Adds the supervisor's reports of the nodes that a partition hides from the node `ownId`. */
 function withHiddenNodes(cluster: ClusterStatus, ownId: string): ClusterStatus {
   const states = processSupervision()?.states() ?? {};
@@ -230,7 +315,6 @@ function withHiddenNodes(cluster: ClusterStatus, ownId: string): ClusterStatus {
 function statusOf({ raft, host }: DashboardSources, reached: ClusterStatus, guard: Guard): Status {
   const own = raft.status();
   const cluster = withHiddenNodes(reached, nodeIdOf(own.member));
-  const { users, roles } = host.store.access;
   const { raftTerm: term, revision } = cluster;
   // The `peers` option may go on listing a node that autopilot has replaced.
   const nodes = cluster.nodes.flatMap(({ id, ...node }) => (id === null ? [] : { id, ...node }));
@@ -251,18 +335,20 @@ function statusOf({ raft, host }: DashboardSources, reached: ClusterStatus, guar
       isIsolated: processSupervision()?.states()[id]?.isIsolated,
     }),
   );
+  const reports = nodes
+    .filter(({ role }) => role !== "unreachable")
+    .map(({ id, warnings }) => ({
+      id,
+      warnings: warnings.filter(({ code }) => isMonitor || publicCodes.includes(code)),
+    }));
+  const isolated = members.filter(({ isIsolated }) => isIsolated);
+  const unreachable = members.filter(({ role }) => role === "unreachable");
   const alarms = [
     ...(cluster.leader === null ? ["The cluster has no leader, so it cannot accept writes."] : []),
-    ...members.filter(({ isIsolated }) => isIsolated).map(({ id }) => `Node ${id} is isolated.`),
-    ...nodes.flatMap(({ id, role, warnings }) => {
-      if (role === "unreachable") return `Node ${id} is unreachable.`;
-      // Show warnings only to callers with `monitor` access, because warnings can name the leases of other users.
-      return isMonitor ? warnings.map(({ message }) => `Node ${id}: ${message}`) : [];
-    }),
+    ...stateLine(isolated, "isolated"),
+    ...stateLine(unreachable, "unreachable"),
+    ...warningLines(reports),
   ];
-  const user = guard.principal?.user;
-  const permissions =
-    users.get(user ?? "")?.roles.flatMap((role) => roles.get(role)?.permissions ?? []) ?? [];
   return {
     node: nodeIdOf(own.member),
     isStale: !raft.hasCaughtUp || own.notReadyReason !== undefined,
@@ -272,10 +358,10 @@ function statusOf({ raft, host }: DashboardSources, reached: ClusterStatus, guar
     version: cluster.version,
     members,
     alarms,
-    user,
+    user: guard.principal?.user,
     isMonitor,
     isAdmin: guard.lacks("admin") === undefined,
-    prefixes: permissions.slice(0, 100).map(({ prefix }) => textOfByteString(prefix)),
+    prefixes: prefixesOf(host, guard).map(textOfByteString),
   };
 }
 

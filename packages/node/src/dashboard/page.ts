@@ -4,7 +4,7 @@ import { extname, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { bundledError } from "@quorate/base";
 import { reportedMembers } from "@quorate/kv";
-import type { HttpResponse } from "@quorate/transport";
+import type { HttpRequest, HttpResponse } from "@quorate/transport";
 import type { AssembledNode } from "../assembleNode.ts";
 
 type Self = Pick<AssembledNode, "raft" | "node">;
@@ -26,9 +26,11 @@ export function isMemberOrigin(self: Self, origin: string): boolean {
 
 /**
  * Returns the HTML page. If the request came through a proxy or a tunnel, the page omits the addresses of the other
- * members. Those members would reject requests from the origin of the proxy or tunnel.
+ * members. Those members would reject requests from the origin of the proxy or tunnel. The page's links are relative,
+ * because a proxy may add a prefix to the path.
  */
-export function pageResponse(self: Self, host: string): HttpResponse {
+export function pageResponse(self: Self, { headers: { host }, path }: HttpRequest): HttpResponse {
+  const folder = path.endsWith("/") ? "" : "ui/";
   const isDirect = ["http", "https"].some((scheme) => isMemberOrigin(self, `${scheme}://${host}`));
   const others = memberOrigins(self)
     .filter(({ id }) => isDirect && id !== self.node.id)
@@ -53,9 +55,9 @@ export function pageResponse(self: Self, host: string): HttpResponse {
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <title>Quorate</title>
-<link rel="icon" href="/ui/icon.svg">
-<link rel="stylesheet" href="/ui/app.css">
-<script type="module" src="/ui/app.js"></script>
+<link rel="icon" href="${folder}icon.svg">
+<link rel="stylesheet" href="${folder}app.css">
+<script type="module" src="${folder}app.js"></script>
 <body><noscript>The dashboard requires JavaScript.</noscript></body>
 </html>
 `,

@@ -4,6 +4,8 @@
  * change after one row is read and before the next.
  */
 
+import { createHash } from "node:crypto";
+import { StringDecoder } from "node:string_decoder";
 import type { Steps } from "@quorate/base";
 import { isRecord } from "@quorate/base";
 import type { MachineHost } from "@quorate/kv";
@@ -82,7 +84,7 @@ const previewBytes = 160;
 const detailBytes = 16_384;
 const maxErrorLength = 1_024;
 const maxRunIdLength = 300;
-const maxCandidates = 16;
+export const maxCandidates = 16;
 const maxMembers = 64;
 /** An assignment can be large, so only this many bytes are read. */
 const assignmentHeadBytes = 32_768;
@@ -111,7 +113,11 @@ function firstPair(store: StoreState, range: KeyRange, reverse = false): StoredK
 
 function preview({ value, format }: Pick<StoredKeyValue, "value" | "format">, maxBytes: number): string {
   const shown = Buffer.from(value.subarray(0, maxBytes));
-  return shown.toString(format === "bytes" ? "hex" : "utf8") + (shown.length < value.length ? "…" : "");
+  const encoding = format === "bytes" ? "hex" : "utf8";
+  // The decoder holds back a character that the cut has split.
+  return shown.length < value.length
+    ? `${new StringDecoder(encoding).write(shown)}…`
+    : shown.toString(encoding);
 }
 
 function holderOf({ holder, session }: Pick<Acquisition, "holder" | "session">): string {
@@ -132,7 +138,7 @@ export const keysView: View<KeyRow | FolderRow> = {
     const folder = pair.key.slice(0, pair.key.indexOf("/", prefix.length) + 1);
     // The page cannot request a prefix that is not valid UTF-8.
     if (folder === "" || !isUtf8(folder)) {
-      return { next: keyAfter(pair.key), row: () => keyRow(pair, query.get("open")) };
+      return { next: keyAfter(pair.key), row: () => keyRow(pair, prefix, query.get("open")) };
     }
     const keys = prefixRange(folder);
     const row = (): FolderRow | undefined =>
@@ -143,11 +149,18 @@ export const keysView: View<KeyRow | FolderRow> = {
   },
 };
 
-function keyRow(pair: StoredKeyValue, open: string | null): KeyRow {
-  const { format, modRevision, version } = pair;
-  const name = textOfByteString(pair.key);
-  const value = preview(pair, name === open ? detailBytes : previewBytes);
-  return { kind: "key", name, value, format, bytes: pair.value.length, modRevision, version };
+function keyRow(pair: StoredKeyValue, prefix: ByteString, open: string | null): KeyRow {
+  const { key, format, modRevision, version } = pair;
+  const id = createHash("sha256").update(key, "latin1").digest("base64url").slice(0, 16);
+  const rest = key.slice(prefix.length);
+  const name = textOfByteString(prefix) + (isUtf8(rest) ? textOfByteString(rest) : escapedBytes(rest));
+  const value = preview(pair, id === open ? detailBytes : previewBytes);
+  return { kind: "key", id, name, value, format, bytes: pair.value.length, modRevision, version };
+}
+
+/** Maps each byte above 127 to a lone surrogate, as PEP 383 does. No valid text has one, so the name is unique. */
+function escapedBytes(bytes: ByteString): string {
+  return bytes.replace(/[\x80-\xff]/g, (byte) => String.fromCharCode(0xdc00 + byte.charCodeAt(0)));
 }
 
 export const leasesView: View<LeaseRow> = {
@@ -165,6 +178,7 @@ export const leasesView: View<LeaseRow> = {
         ...grants.slice(0, maxCandidates).map(grantOf),
       ],
       holders: grants.length,
+      isEndless: grants.some(({ session }) => store.sessions.get(session)?.ttlMs === Infinity),
       waiters: queue.slice(0, maxCandidates).map(holderOf),
       waiting: queue.length,
     });
@@ -305,9 +319,8 @@ export const groupsView: View<GroupRow> = recipeView("group", 10, (store, base, 
 export const queuesView: View<QueueRow> = {
   root: queueRoot,
   pageSize: 25,
-  first(_store, { from, to }, { host, query, nowMs, mayWrite }) {
-    // The store keeps no record of an empty queue, but the page can still show one by name.
-    const key = query.has("exact") ? from : firstQueueKey(host, from, nowMs);
+  first(_store, { from, to }, { host, nowMs, mayWrite }) {
+    const key = firstQueueKey(host, from, nowMs);
     if (key === undefined || key >= to) return undefined;
     const queue = host.queues.report(key.slice(queueRoot.length), nowMs);
     const texts = { name: textOfByteString(queue.name), lastError: textOfByteString(queue.lastError) };

@@ -4,14 +4,17 @@ import type { Status } from "./model.ts";
 
 type Query = Record<string, string>;
 
-export const origins: readonly string[] = [
-  location.origin,
-  ...(document.documentElement.dataset.members?.match(/\S+/g) ?? []),
+/** A proxy may serve the page under any path, so the address of this script gives that of the API. */
+const ownApi = import.meta.url.replace(/[^/]*$/, "api/");
+/** The addresses of the API on each member that the page may call. */
+export const apis: readonly string[] = [
+  ownApi,
+  ...(document.documentElement.dataset.members?.match(/\S+/g) ?? []).map((origin) => `${origin}/ui/api/`),
 ];
 const pollMs = 1_000;
 const readTimeoutMs = 3_000;
 const actionTimeoutMs = 20_000;
-let current = location.origin;
+let current = ownApi;
 
 export class ApiError extends Error {
   /** The HTTP status, or 0 if there was no response. */
@@ -25,27 +28,28 @@ export class ApiError extends Error {
 
 /**
  * The token is kept in `sessionStorage` instead of a cookie, so the browser never adds it to a request from another
- * site.
+ * site. It is stored under the address of the API, because one proxy may serve several clusters.
  */
 export function storedToken(): string {
-  return sessionStorage.getItem("token") ?? "";
+  return sessionStorage.getItem(ownApi) ?? "";
 }
 
 export function storeToken(token: string): void {
-  sessionStorage.setItem("token", token);
+  sessionStorage.setItem(ownApi, token);
 }
 
 /** Rejects only with an `ApiError`. */
 export async function call<Result>(
-  origin: string,
+  api: string,
   path: string,
   query: Query = {},
   method = "GET",
 ): Promise<Result> {
   const token = storedToken();
   const isAction = method === "POST";
+  const outcome = isAction ? "The action may have taken effect." : "Retrying.";
   try {
-    const response = await fetch(`${origin}/ui/api/${path}?${new URLSearchParams(query)}`, {
+    const response = await fetch(`${api}${path}?${new URLSearchParams(query)}`, {
       method,
       headers: {
         ...(token && { authorization: `Bearer ${token}` }),
@@ -54,46 +58,53 @@ export async function call<Result>(
       credentials: "include", // For a client certificate.
       signal: AbortSignal.timeout(isAction ? actionTimeoutMs : readTimeoutMs),
     });
-    if (!response.ok) throw new ApiError(response.status, await response.text());
-    return await response.json();
+    if (response.ok) return await response.json();
+    throw new ApiError(response.status, await reasonOf(response, outcome));
   } catch (error) {
     if (error instanceof ApiError) throw error;
-    throw new ApiError(
-      0,
-      isAction
-        ? "The node did not respond. The action may have taken effect."
-        : "No node responds. Retrying.",
-    );
+    throw new ApiError(0, `${isAction ? "The node did not respond." : "No node responds."} ${outcome}`);
   }
+}
+
+async function reasonOf(response: Response, outcome: string): Promise<string> {
+  const { status, headers } = response;
+  // A node explains a failure in plain text. Any other response comes from a proxy.
+  if (!headers.get("content-type")?.startsWith("text/plain") || status === 502 || status === 504) {
+    return `The proxy answered with HTTP ${status}. ${outcome}`;
+  }
+  const reason = (await response.text()).trim();
+  return reason.startsWith("Cross-origin")
+    ? `${reason} A proxy must preserve the Host header, with its port.`
+    : reason;
 }
 
 /** Switches to another node that is up to date, if there is one. */
 export function findCurrentNode(): void {
-  for (const origin of origins.filter((each) => each !== current)) {
-    call<Status>(origin, "status").then(
+  for (const api of apis.filter((each) => each !== current)) {
+    call<Status>(api, "status").then(
       ({ isStale }) => {
-        if (!isStale) current = origin;
+        if (!isStale) current = api;
       },
       () => {},
     );
   }
 }
 
-async function read<Result>(path: string, query: Query = {}): Promise<{ data: Result; origin: string }> {
+async function read<Result>(path: string, query: Query = {}): Promise<{ data: Result; api: string }> {
   for (let attempt = 1; ; attempt += 1) {
-    const origin = current;
+    const api = current;
     try {
-      return { data: await call<Result>(origin, path, query), origin };
+      return { data: await call<Result>(api, path, query), api };
     } catch (error) {
-      if ([401, 403].includes((error as ApiError).status) || attempt === origins.length) throw error;
-      if (origin === current) current = origins[(origins.indexOf(origin) + 1) % origins.length]!;
+      if ([401, 403].includes((error as ApiError).status) || attempt === apis.length) throw error;
+      if (api === current) current = apis[(apis.indexOf(api) + 1) % apis.length]!;
     }
   }
 }
 
 /** Actions are never retried, so this function first sends a status request to find a responsive node. */
 export async function act(path: string, query: Query): Promise<unknown> {
-  return call((await read("status")).origin, path, query, "POST");
+  return call((await read("status")).api, path, query, "POST");
 }
 
 /** Repeats `task` while the tab is visible, one call at a time. Returns a function that stops the polling. */
@@ -112,6 +123,8 @@ export function poll(task: (isActive: () => boolean) => unknown): () => void {
 
 export interface Polled<Result> {
   readonly data?: Result;
+  /** The query that `data` answers. It lags behind a new query until the response arrives. */
+  readonly query?: Query;
   readonly error?: ApiError;
 }
 
@@ -120,15 +133,16 @@ export function usePolled<Result>(path: string, query: Query = {}): Polled<Resul
   const [state, setState] = useState<Polled<Result>>({});
   const encoded = JSON.stringify(query);
   useEffect(() => {
+    const sent: Query = JSON.parse(encoded);
     const stop = poll((isActive) =>
-      read<Result>(path, JSON.parse(encoded)).then(
-        ({ data }) => isActive() && setState({ data }),
+      read<Result>(path, sent).then(
+        ({ data }) => isActive() && setState({ data, query: sent }),
         (error: ApiError) => {
           if (!isActive()) return;
           const isDenied = error.status === 401 || error.status === 403;
           // Stop polling, because each denial adds a record to the audit log.
           if (isDenied) stop();
-          setState((before) => (isDenied ? { error } : { ...before, error }));
+          setState((before) => (isDenied || before.query !== sent ? { error } : { ...before, error }));
         },
       ),
     );

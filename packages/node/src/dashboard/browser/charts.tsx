@@ -2,7 +2,7 @@
 import type { VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
-import { call, origins, poll } from "./api.ts";
+import { apis, call, poll } from "./api.ts";
 import type { Load } from "./model.ts";
 import { Card, number, time } from "./parts.tsx";
 import { type Interval, type Sample, sampleOf } from "./traffic.ts";
@@ -40,7 +40,7 @@ export function useTraffic(isAllowed: boolean): Traffic {
         seenMs: Date.now(),
       });
     // Ignore a failed call. The list above the chart omits a node that does not respond.
-    const stops = origins.map((origin) => poll(() => call<Load>(origin, "load").then(record, () => {})));
+    const stops = apis.map((api) => poll(() => call<Load>(api, "load").then(record, () => {})));
     const sample = (): void => {
       const atMs = Date.now();
       const intervals = [...nodes.values()]

@@ -1,16 +1,22 @@
 /** The tabs that are plain tables. */
 import type { VNode } from "preact";
-import { useState } from "preact/hooks";
+import { useContext, useState } from "preact/hooks";
 import type { FolderRow, GroupRow, KeyRow, SessionRow, ShardsRow } from "./model.ts";
-import { bytes, duration, List, number, Table } from "./parts.tsx";
+import { Filter, List } from "./pagedList.tsx";
+import { bytes, duration, linkTo, number, Table, visible } from "./parts.tsx";
 
-export function Keys({ prefix }: { prefix: string }): VNode {
+/** `name` is the open folder. */
+export function Keys({ name }: { name: string | undefined }): VNode {
+  const { prefix } = useContext(Filter);
   const [open, setOpen] = useState("");
-  const [folder, setFolder] = useState(prefix);
   const [showsInternal, setShowsInternal] = useState(false);
+  const folder = name ?? prefix;
+  const setFolder = (chosen: string): void => {
+    location.hash = chosen === prefix ? "#keys" : linkTo("keys", chosen);
+  };
   const tools = (
     <>
-      <Path root={prefix} folder={folder} select={setFolder} />
+      <Path root={folder.startsWith(prefix) ? prefix : ""} folder={folder} select={setFolder} />
       <label class="muted">
         <input type="checkbox" checked={showsInternal} onChange={() => setShowsInternal(!showsInternal)} />{" "}
         Show internal keys
@@ -21,22 +27,22 @@ export function Keys({ prefix }: { prefix: string }): VNode {
     <button
       type="button"
       class={row.kind === "key" ? "link" : "link folder"}
-      title={row.name}
-      aria-expanded={row.kind === "key" ? open === row.name : undefined}
-      onClick={() => (row.kind === "key" ? setOpen(open === row.name ? "" : row.name) : setFolder(row.name))}
+      title={visible(row.name)}
+      aria-expanded={row.kind === "key" ? open === row.id : undefined}
+      onClick={() => (row.kind === "key" ? setOpen(open === row.id ? "" : row.id) : setFolder(row.name))}
     >
-      {row.name.slice(folder.lastIndexOf("/") + 1) || row.name}
+      {visible(row.name.slice(folder.lastIndexOf("/") + 1) || row.name)}
     </button>
   );
   const value = (row: KeyRow | FolderRow) =>
     row.kind === "key" ? (
-      <code class={open === row.name ? "value open" : "value"}>{row.value}</code>
+      <code class={open === row.id ? "value open" : "value"}>{row.value}</code>
     ) : (
       <span class="value muted">{`${number(row.keys)} ${row.keys === 1 ? "key" : "keys"}`}</span>
     );
   const query = { open, ...(showsInternal && { internal: "true" }) };
   return (
-    <List<KeyRow | FolderRow> title="Keys" path="keys" prefix={folder} query={query} tools={tools}>
+    <List<KeyRow | FolderRow> title="Keys" path="keys" prefix={name} query={query} tools={tools}>
       {({ rows }) => (
         <Table
           rows={rows}
@@ -64,7 +70,7 @@ function Path({ root, folder, select }: { root: string; folder: string; select(f
         const path = parts.slice(0, at + 1).join("");
         return (
           <button key={path} type="button" disabled={path === folder} onClick={() => select(path)}>
-            {part || "All keys"}
+            {visible(part) || "All keys"}
           </button>
         );
       })}
@@ -94,9 +100,15 @@ export function Sessions(): VNode {
   );
 }
 
-export function Shards({ prefix }: { prefix: string }): VNode {
+/** If `name` is set, only this set of shards is shown. */
+export function Shards({ name }: { name: string | undefined }): VNode {
+  const only = name !== undefined && {
+    prefix: `${name}#`,
+    empty: "This set of shards does not exist.",
+    tools: <a href="#workers">All shards</a>,
+  };
   const owners = ({ shards, total }: ShardsRow) => (
-    <div class="chips">
+    <div class="chips owners">
       {shards.map(({ key, owner }) => (
         <span key={key} class={owner ? "badge" : "badge bad"}>
           <b>{key}</b> {owner ? `${owner.holder}, term ${owner.term}` : "no owner"}
@@ -106,7 +118,7 @@ export function Shards({ prefix }: { prefix: string }): VNode {
     </div>
   );
   return (
-    <List<ShardsRow> title="Shards" path="shards" prefix={prefix}>
+    <List<ShardsRow> title="Shards" path="shards" {...only}>
       {({ rows }) => (
         <Table
           rows={rows}
@@ -123,7 +135,7 @@ export function Shards({ prefix }: { prefix: string }): VNode {
   );
 }
 
-export function Groups({ prefix }: { prefix: string }): VNode {
+export function Groups(): VNode {
   const members = ({ members, total }: GroupRow) => (
     <div class="chips">
       {members.map(({ id, data }) => (
@@ -135,7 +147,7 @@ export function Groups({ prefix }: { prefix: string }): VNode {
     </div>
   );
   return (
-    <List<GroupRow> title="Groups" path="groups" prefix={prefix}>
+    <List<GroupRow> title="Groups" path="groups">
       {({ rows }) => (
         <Table
           rows={rows}

@@ -1,12 +1,14 @@
-/** The frame of the dashboard: sign-in, navigation, alarms and confirmations. */
-import { render } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
-import { act, findCurrentNode, storedToken, storeToken, usePolled } from "./api.ts";
+/** The frame of the dashboard: sign-in, navigation and alarms. */
+import { type ComponentChildren, render } from "preact";
+import { useContext, useEffect, useRef, useState } from "preact/hooks";
+import { ActionScope, Notices } from "./actions.tsx";
+import { findCurrentNode, storedToken, storeToken, usePolled } from "./api.ts";
 import { useTraffic } from "./charts.tsx";
 import { Groups, Keys, Sessions, Shards } from "./lists.tsx";
 import type { JobAlarms, Status } from "./model.ts";
 import { Overview } from "./overview.tsx";
-import { type Action, linkTo, number } from "./parts.tsx";
+import { Filter } from "./pagedList.tsx";
+import { linkTo, number } from "./parts.tsx";
 import { type Depths, Queues } from "./queues.tsx";
 import { Schedules } from "./schedules.tsx";
 import { Timeline } from "./timeline.tsx";
@@ -31,7 +33,9 @@ function App() {
     return <SignIn reason={error.message.split("\n")[0]!} />;
   }
   return data ? (
-    <Dashboard status={data} outage={error?.message} />
+    <ActionScope>
+      <Dashboard status={data} outage={error?.message} />
+    </ActionScope>
   ) : (
     <p class="empty">{error?.message ?? "Connecting…"}</p>
   );
@@ -84,43 +88,19 @@ function Dashboard({ status, outage }: { status: Status; outage: string | undefi
   const jobs = usePolled<JobAlarms>("alarms").data;
   const [depths] = useState<Depths>(new Map());
   const traffic = useTraffic(status.isMonitor);
-  const [prefix, setPrefix] = useState(status.isAdmin ? "" : (status.prefixes[0] ?? ""));
-  const { start, feedback } = useActions();
-  const perform = status.isAdmin ? start : undefined;
-  const alarms = new Set([...(outage ? [outage] : []), ...status.alarms]);
-  const count = alarms.size + (jobs?.total ?? 0);
+  const { isAdmin, isMonitor, prefixes: allowed } = status;
+  const [typed, setTyped] = useState<string>();
+  const prefix = typed ?? (isAdmin || allowed.includes("") ? "" : (allowed[0] ?? ""));
+  const select = (chosen: string): void => {
+    setTyped(chosen);
+    if (name !== undefined) location.hash = tab;
+  };
+  const alarms = [...(outage ? [outage] : []), ...status.alarms];
+  const count = alarms.length + (jobs?.total ?? 0);
   const isLive = outage === undefined && !status.isStale;
   return (
-    <>
-      <header class="top">
-        <h1>Quorate</h1>
-        <nav>
-          {tabs.map((each, at) => (
-            <a
-              key={each}
-              href={`#${each}`}
-              title={`Shortcut: ${at + 1}`}
-              aria-current={each === tab ? "page" : undefined}
-            >
-              {each}
-            </a>
-          ))}
-        </nav>
-        <input
-          id="prefix"
-          type="search"
-          list="prefixes"
-          aria-label="Filter by prefix"
-          placeholder="Filter by prefix ( / )"
-          maxLength={1_024}
-          value={prefix}
-          onInput={(event) => setPrefix(event.currentTarget.value)}
-        />
-        <datalist id="prefixes">
-          {[...new Set(status.prefixes)].map((each) => (
-            <option key={each} value={each} />
-          ))}
-        </datalist>
+    <Filter.Provider value={{ prefix, allowed, select }}>
+      <Header tab={tab} user={status.user}>
         <span class={isLive ? "badge good" : "badge warn"}>
           {isLive ? "Live" : "Stale data"} from node {status.node}
         </span>
@@ -128,31 +108,69 @@ function Dashboard({ status, outage }: { status: Status; outage: string | undefi
           Alarms: {number(count)}
           {!jobs?.isComplete && " so far"}
         </span>
-        {status.user}
-        <button type="button" onClick={toggleTheme}>
-          Theme
-        </button>
-        {storedToken() && (
-          <button type="button" onClick={() => signIn("")}>
-            Sign out
-          </button>
-        )}
-      </header>
-      <main>
-        <Alarms cluster={[...alarms]} jobs={jobs} />
-        {tab === "overview" && <Overview status={status} traffic={traffic} perform={perform} />}
-        {(tab === "overview" || tab === "leases") && <Timeline prefix={name ?? prefix} perform={perform} />}
-        {tab === "keys" && <Keys key={prefix} prefix={prefix} />}
+      </Header>
+      {/* A list that was denied has stopped polling. The key starts it again if the permissions change. */}
+      <main key={JSON.stringify([isAdmin, isMonitor, allowed])}>
+        {tab === "overview" && <Overview status={status} traffic={traffic} />}
+        {(tab === "overview" || tab === "leases") && <Timeline name={name} isAdmin={isAdmin} />}
+        {tab === "keys" && <Keys name={name} />}
         {tab === "sessions" && <Sessions />}
-        {tab === "schedules" && <Schedules key={name} prefix={prefix} name={name} perform={start} />}
-        {tab === "queues" && (
-          <Queues key={name} prefix={prefix} name={name} perform={start} depths={depths} />
-        )}
-        {tab === "workers" && <Shards prefix={name ?? prefix} />}
-        {tab === "workers" && <Groups prefix={prefix} />}
+        {tab === "schedules" && <Schedules key={name} name={name} />}
+        {tab === "queues" && <Queues key={name} name={name} depths={depths} />}
+        {tab === "workers" && <Shards name={name} />}
+        {tab === "workers" && <Groups />}
       </main>
-      {feedback}
-    </>
+      <footer>
+        <Notices />
+        <Alarms cluster={alarms} jobs={jobs} />
+      </footer>
+    </Filter.Provider>
+  );
+}
+
+function Header(props: { tab: string; user: string | undefined; children: ComponentChildren }) {
+  const { prefix, allowed, select } = useContext(Filter);
+  return (
+    <header class="top">
+      <h1>Quorate</h1>
+      <nav>
+        {tabs.map((each, at) => (
+          <a
+            key={each}
+            href={`#${each}`}
+            title={`Shortcut: ${at + 1}`}
+            aria-current={each === props.tab ? "page" : undefined}
+          >
+            {each}
+          </a>
+        ))}
+      </nav>
+      <div class="state">{props.children}</div>
+      <input
+        id="prefix"
+        type="search"
+        list="prefixes"
+        aria-label="Filter by prefix"
+        placeholder="Filter by prefix ( / )"
+        maxLength={1_024}
+        value={prefix}
+        onInput={(event) => select(event.currentTarget.value)}
+      />
+      <datalist id="prefixes">
+        {allowed.map((each) => (
+          <option key={each} value={each} />
+        ))}
+      </datalist>
+      {props.user}
+      <button type="button" onClick={toggleTheme}>
+        Theme
+      </button>
+      {storedToken() && (
+        <button type="button" onClick={() => signIn("")}>
+          Sign out
+        </button>
+      )}
+    </header>
   );
 }
 
@@ -163,59 +181,15 @@ function Alarms({ cluster, jobs }: { cluster: readonly string[]; jobs: JobAlarms
       {cluster.map((alarm) => (
         <p key={alarm}>{alarm}</p>
       ))}
-      {jobs?.alarms.map(({ kind, name, message, error }) => (
+      {jobs?.alarms.map(({ kind, name, message, error, isReadable }) => (
         <p key={message} class="job">
-          <a href={linkTo(alarmTabs[kind], name)}>{message}</a> <code title={error}>{error}</code>
+          {isReadable ? <a href={linkTo(alarmTabs[kind], name)}>{message}</a> : message}{" "}
+          <code title={error}>{error}</code>
         </p>
       ))}
       {omitted > 0 && <p>And {number(omitted)} more.</p>}
     </div>
   );
-}
-
-function useActions() {
-  const dialog = useRef<HTMLDialogElement>(null);
-  const [pending, setPending] = useState<Action>();
-  const [notice, setNotice] = useState("");
-  const run = ({ path, query, title, report }: Action): void => {
-    dialog.current?.close();
-    setNotice(`${title}…`);
-    act(path, query).then(
-      (result) => setNotice(report?.(result) ? `${title}: ${report(result)}` : ""),
-      (error: Error) => setNotice(`${title}: ${error.message}`),
-    );
-  };
-  const confirm = (action: Action): void => {
-    setPending(action);
-    dialog.current?.showModal();
-  };
-  const feedback = (
-    <>
-      <dialog ref={dialog} class="card" aria-label={pending?.title}>
-        <h2>{pending?.title}?</h2>
-        <p>{pending?.warning}</p>
-        <div class="actions">
-          <button type="button" onClick={() => dialog.current?.close()}>
-            Back
-          </button>
-          <button type="button" class="primary" onClick={() => pending && run(pending)}>
-            Confirm
-          </button>
-        </div>
-      </dialog>
-      <div role="status">
-        {notice && (
-          <p class="card notice">
-            {notice}{" "}
-            <button type="button" onClick={() => setNotice("")}>
-              Dismiss
-            </button>
-          </p>
-        )}
-      </div>
-    </>
-  );
-  return { feedback, start: (action: Action) => (action.warning ? confirm(action) : run(action)) };
 }
 
 function toggleTheme(): void {

@@ -56,6 +56,8 @@ export interface Page<Row> {
   readonly rows: readonly Row[];
   /** The cursor of the next page, if there is one. */
   readonly next: string | undefined;
+  /** If the filter hides every row: the prefixes under which the user would see some. */
+  readonly elsewhere: readonly string[];
   readonly nowMs: number;
 }
 
@@ -65,6 +67,8 @@ export interface JobAlarm {
   readonly message: string;
   /** The job's last error, if the user may read it. */
   readonly error: string | undefined;
+  /** True if the user may open the job's page. */
+  readonly isReadable: boolean;
 }
 
 export interface JobAlarms {
@@ -83,6 +87,9 @@ export interface FolderRow {
 
 export interface KeyRow {
   readonly kind: "key";
+  /** Stands for the key in a request, because a key can be too long for a URL. */
+  readonly id: string;
+  /** In a key that is not UTF-8, U+DC80 to U+DCFF stand for the bytes 0x80 to 0xFF. */
   readonly name: string;
   /** The start of the value. Binary values are in hexadecimal. */
   readonly value: string;
@@ -108,6 +115,8 @@ export interface LeaseRow {
   /** The past grants, followed by up to 16 current grants. */
   readonly grants: readonly Grant[];
   readonly holders: number;
+  /** True if a holder has no TTL, so that only a forced break ends its grant. */
+  readonly isEndless: boolean;
   /** The first 16 waiters. */
   readonly waiters: readonly string[];
   readonly waiting: number;

@@ -1,8 +1,9 @@
 /** The overview tab, which shows the cluster's totals, its members and the traffic charts. */
 import type { VNode } from "preact";
+import { ActionButton } from "./actions.tsx";
 import { type Traffic, TrafficChart } from "./charts.tsx";
 import type { Member, ProcessAction, Status } from "./model.ts";
-import { bytes, Card, number, type Perform, Table } from "./parts.tsx";
+import { bytes, Card, number, Table } from "./parts.tsx";
 
 const tones: Record<string, string> = {
   leader: "good",
@@ -14,15 +15,7 @@ const tones: Record<string, string> = {
   failed: "bad",
 };
 
-export function Overview({
-  status,
-  traffic,
-  perform,
-}: {
-  status: Status;
-  traffic: Traffic;
-  perform: Perform;
-}): VNode {
+export function Overview({ status, traffic }: { status: Status; traffic: Traffic }): VNode {
   const load = traffic.loads.find(({ node }) => node === status.node);
   const totals = {
     Leader: status.leader ?? "none",
@@ -31,12 +24,10 @@ export function Overview({
     Revision: <span class="revision">{status.revision}</span>,
     Keys: number(load?.keys),
     Sessions: number(load?.sessions),
-    "Store size": load ? (
+    "Store size": (
       <>
-        {bytes(load.usedBytes)} <small>of {bytes(load.quotaBytes)}</small>
+        {load ? bytes(load.usedBytes) : "–"} <small>{load && `of ${bytes(load.quotaBytes)}`}</small>
       </>
-    ) : (
-      "–"
     ),
   };
   return (
@@ -70,7 +61,7 @@ export function Overview({
             Release: ({ release, supportedVersion }) =>
               release === null ? "–" : `${release} (supports ${supportedVersion})`,
             Address: ({ endpoint }) => <code>{endpoint}</code>,
-            ...(perform && { Actions: (member: Member) => <Actions member={member} perform={perform} /> }),
+            ...(status.isAdmin && { Actions: (member: Member) => <Actions member={member} /> }),
           }}
         />
       </Card>
@@ -84,41 +75,30 @@ export function Overview({
   );
 }
 
-function Actions({
-  member: { id: node, role, process, isIsolated },
-  perform,
-}: {
-  member: Member;
-  perform: NonNullable<Perform>;
-}) {
+function Actions({ member: { id: node, role, process, isIsolated } }: { member: Member }) {
   const control = (label: string, action: ProcessAction, isPossible: boolean) => (
-    <button
-      type="button"
-      class={action}
-      aria-label={`${label} ${node}`}
-      disabled={!isPossible}
-      onClick={() => perform({ path: "process", query: { node, action }, title: `${label} ${node}` })}
-    >
-      {label}
-    </button>
+    <ActionButton
+      label={label}
+      isPossible={isPossible}
+      action={{
+        path: "process",
+        query: { node, action },
+        title: `${label} ${node}`,
+        report: () => "Requested.",
+      }}
+    />
   );
   const transfer = {
     path: "transfer",
     query: { node },
     title: `Make leader: ${node}`,
     warning: "Writes wait briefly during the transfer. Leases are not affected.",
+    report: () => `Node ${node} is the leader.`,
   };
   const isAlive = process === "running" || process === "paused";
   return (
     <div class="actions">
-      <button
-        type="button"
-        aria-label={transfer.title}
-        disabled={role !== "follower" || isIsolated}
-        onClick={() => perform(transfer)}
-      >
-        Make leader
-      </button>
+      <ActionButton label="Make leader" action={transfer} isPossible={role === "follower" && !isIsolated} />
       {process && (
         <>
           {process === "paused" ? control("Resume", "resume", true) : control("Pause", "pause", isAlive)}

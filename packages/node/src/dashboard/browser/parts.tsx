@@ -1,21 +1,5 @@
 /** Formatting, and the components that all tabs use. */
-import type { ComponentChildren, VNode } from "preact";
-import { useState } from "preact/hooks";
-import { usePolled } from "./api.ts";
-import type { Page } from "./model.ts";
-
-export interface Action {
-  readonly path: string;
-  readonly query: Record<string, string>;
-  readonly title: string;
-  /** If set, the user must confirm the action. */
-  readonly warning?: string;
-  /** Describes the result. By default, a successful action shows no notice. */
-  readonly report?: (result: unknown) => string;
-}
-
-/** Undefined unless the user is an administrator. */
-export type Perform = ((action: Action) => void) | undefined;
+import type { ComponentChildren, Ref, VNode } from "preact";
 
 export function number(value: number | null | undefined): string {
   return value?.toLocaleString("en-US", { maximumFractionDigits: 1 }) ?? "–";
@@ -44,26 +28,26 @@ export function linkTo(tab: string, name: string): string {
   return `#${tab}?${new URLSearchParams({ name })}`;
 }
 
-export function ActionButton(props: {
-  label: string;
-  action: Action;
-  perform: (action: Action) => void;
-}): VNode {
-  const { label, action, perform } = props;
-  return (
-    <button type="button" aria-label={action.title} onClick={() => perform(action)}>
-      {label}
-    </button>
-  );
+/** Quotes a name and escapes its characters, if it could otherwise look like another name. */
+export function visible(name: string): string {
+  if (!/^[ "]| \/?$| {2}|\p{C}|[^\S ]/u.test(name)) return name;
+  const escaped = name.replace(/["\\]/g, "\\$&").replace(/\p{C}|[^\S ]/gu, (character) => {
+    const code = character.codePointAt(0)!;
+    // See `KeyRow.name`.
+    const isByte = code < 0x80 || (code >= 0xdc80 && code <= 0xdcff);
+    return isByte ? `\\x${(code & 0xff).toString(16).padStart(2, "0")}` : `\\u{${code.toString(16)}}`;
+  });
+  return `"${escaped}"`;
 }
 
 export function Card(props: {
   title: string;
   tools?: ComponentChildren;
+  element?: Ref<HTMLElement>;
   children: ComponentChildren;
 }): VNode {
   return (
-    <section class="card" aria-label={props.title}>
+    <section ref={props.element ?? null} class="card" aria-label={props.title}>
       <header>
         <h2>{props.title}</h2>
         {props.tools}
@@ -73,8 +57,11 @@ export function Card(props: {
   );
 }
 
+/** A row that has left its list keeps its place while the pointer is over the list. */
+export type Shown<Row> = Row & { readonly isGone?: boolean };
+
 export function Table<Row>(props: {
-  rows: readonly Row[];
+  rows: readonly Shown<Row>[];
   id: keyof Row;
   columns: Record<string, (row: Row) => ComponentChildren>;
 }): VNode {
@@ -91,7 +78,7 @@ export function Table<Row>(props: {
         </thead>
         <tbody>
           {props.rows.map((row) => (
-            <tr key={row[props.id]}>
+            <tr key={row[props.id]} inert={row.isGone === true}>
               {columns.map(([title, cell]) => (
                 <td key={title} data-title={title}>
                   {cell(row)}
@@ -102,58 +89,5 @@ export function Table<Row>(props: {
         </tbody>
       </table>
     </div>
-  );
-}
-
-/** A card that keeps one page of a list up to date. */
-export function List<Row>(props: {
-  title: string;
-  path: string;
-  prefix: string;
-  query?: Record<string, string>;
-  /** The text for an empty list. */
-  empty?: string;
-  tools?: ComponentChildren;
-  children: (page: Page<Row>) => ComponentChildren;
-}): VNode {
-  const { title, path, prefix, query } = props;
-  const [paging, setPaging] = useState({ prefix, cursors: [] as string[] });
-  const cursors = paging.prefix === prefix ? paging.cursors : [];
-  const cursor = cursors.at(-1) ?? "";
-  const { data, error } = usePolled<Page<Row>>(path, { ...query, prefix, cursor });
-  const next = data?.next;
-  const pager = (next !== undefined || cursors.length > 0) && (
-    <>
-      <span class="muted">Page {cursors.length + 1}</span>
-      <button
-        type="button"
-        disabled={cursors.length === 0}
-        onClick={() => setPaging({ prefix, cursors: cursors.slice(0, -1) })}
-      >
-        Previous
-      </button>
-      <button
-        type="button"
-        disabled={next === undefined}
-        onClick={() => next && next !== cursor && setPaging({ prefix, cursors: [...cursors, next] })}
-      >
-        Next
-      </button>
-    </>
-  );
-  const empty = data ? (props.empty ?? `No ${path}${prefix && " with this prefix"}.`) : "Loading…";
-  return (
-    <Card
-      title={title}
-      tools={
-        <>
-          {props.tools}
-          {pager}
-        </>
-      }
-    >
-      {error && <p class="empty">{error.message}</p>}
-      {data?.rows.length ? props.children(data) : !error && <p class="empty">{empty}</p>}
-    </Card>
   );
 }

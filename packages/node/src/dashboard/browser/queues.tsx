@@ -1,39 +1,41 @@
 /** The list of queues, and the depth and the waiting and dead messages of one queue. */
 import type { VNode } from "preact";
+import { type Action, ActionButton } from "./actions.tsx";
 import { Chart, historyMs, type Point } from "./charts.tsx";
 import type { MessageRow, Page, QueueRow } from "./model.ts";
-import { type Action, ActionButton, duration, List, linkTo, number, Table, time } from "./parts.tsx";
+import { List } from "./pagedList.tsx";
+import { duration, linkTo, number, type Shown, Table, time, visible } from "./parts.tsx";
 
 /** The recent counts of each queue that the page has shown. */
 export type Depths = Map<string, readonly Point[]>;
 
 interface Props {
-  readonly prefix: string;
   /** If set, only this queue is shown, with its messages. */
   readonly name: string | undefined;
-  readonly perform: (action: Action) => void;
   readonly depths: Depths;
 }
 
-export function Queues({ prefix, name, perform, depths }: Props): VNode {
-  const children = (page: Page<QueueRow>) => {
+export function Queues({ name, depths }: Props): VNode {
+  const children = (page: Page<Shown<QueueRow>>) => {
     record(depths, page);
     const points = name !== undefined && depths.get(name);
     return (
       <>
-        <Summary rows={page.rows} perform={perform} depths={depths} />
+        <Summary rows={page.rows} depths={depths} />
         {points && <Chart title="Messages" kind="depth" note="Up to five minutes" points={points} />}
       </>
     );
   };
-  const list = { path: "queues", prefix: name ?? prefix, children };
-  if (name === undefined) return <List title="Queues" empty="No queue is in use." {...list} />;
+  const list = { path: "queues", steadyBy: "name", children } as const;
+  if (name === undefined) return <List<QueueRow> title="Queues" empty="No queue is in use." {...list} />;
+  const empty = `The queue "${name}" is not in use. It has no messages and no workers.`;
+  const only = { prefix: name, query: { exact: "true" }, empty, tools: <a href="#queues">All queues</a> };
   return (
     <>
-      <List title="Queue" query={{ exact: "true" }} tools={<a href="#queues">All queues</a>} {...list} />
-      <Messages name={name} state="dead" perform={perform} />
-      <Messages name={name} state="heldBack" perform={perform} />
-      <Messages name={name} state="delayed" perform={perform} />
+      <List<QueueRow> title="Queue" {...list} {...only} />
+      <Messages name={name} state="dead" />
+      <Messages name={name} state="heldBack" />
+      <Messages name={name} state="delayed" />
     </>
   );
 }
@@ -44,27 +46,27 @@ const lists = {
   delayed: { title: "Delayed", empty: "No message waits for its time or its retry." },
 };
 
-function Messages({
-  name,
-  state,
-  perform,
-}: { name: string; state: keyof typeof lists } & Pick<Props, "perform">) {
+function Messages({ name, state }: { name: string; state: keyof typeof lists }) {
+  const reportOf = (done: string) => (wasDead: unknown) =>
+    wasDead ? done : "This is no longer a dead letter.";
   const actions = ({ id, isWritable }: MessageRow) =>
     isWritable && (
       <div class="actions">
-        {button(perform, "Redrive", { name, action: "redrive", id })}
-        {button(perform, "Delete", { name, action: "cancel", id }, "This cannot be undone.")}
+        {button("Redrive", { name, action: "redrive", id }, reportOf("The message is back in the queue."))}
+        {button("Delete", { name, action: "delete", id }, reportOf("Deleted."), "This cannot be undone.")}
       </div>
     );
   return (
-    <List<MessageRow> {...lists[state]} path="messages" prefix={`${name}#`} query={{ state }}>
+    <List<MessageRow> {...lists[state]} path="messages" prefix={`${name}#`} query={{ state }} steadyBy="id">
       {({ rows }) => (
         <Table
           rows={rows}
           id="id"
           columns={{
             Message: (row) => <code>{row.id}</code>,
-            "Ordering key": (row) => <code class="text">{row.orderingKey}</code>,
+            ...(rows.some((row) => row.orderingKey) && {
+              "Ordering key": (row: MessageRow) => <code class="text">{row.orderingKey}</code>,
+            }),
             Time: (row) => time(row.atMs),
             Attempts: (row) => number(row.attempts),
             Reason: (row) => <code class="text bad">{row.reason}</code>,
@@ -78,16 +80,21 @@ function Messages({
   );
 }
 
-function button(perform: Props["perform"], label: string, query: Action["query"], warning = "") {
-  const report = (count: unknown) => (query.action === "redrive" ? `Moved ${count}.` : "");
+function button(
+  label: string,
+  query: Action["query"],
+  report: Action["report"],
+  warning = "",
+  isPossible = true,
+) {
   const action = { path: "queue", query, title: `${label}: ${query.id ?? query.name}`, warning, report };
-  return <ActionButton label={label} perform={perform} action={action} />;
+  return <ActionButton label={label} action={action} isPossible={isPossible} />;
 }
 
-function record(depths: Depths, { rows, nowMs: atMs }: Page<QueueRow>): void {
+function record(depths: Depths, { rows, nowMs: atMs }: Page<Shown<QueueRow>>): void {
   const isRecent = (point: Point) => point.atMs < atMs && atMs - point.atMs < historyMs;
   for (const [name, points] of depths) if (!points.some(isRecent)) depths.delete(name);
-  for (const { name, ready, heldBack, delayed, inFlight, dead } of rows) {
+  for (const { name, ready, heldBack, delayed, inFlight, dead } of rows.filter(({ isGone }) => !isGone)) {
     const earlier = depths.get(name)?.filter(isRecent) ?? [];
     depths.set(name, [...earlier, { atMs, values: [ready, heldBack, delayed, inFlight, dead] }]);
   }
@@ -108,17 +115,16 @@ function Trend({ points }: { points: readonly Point[] }) {
   );
 }
 
-function Summary({
-  rows,
-  perform,
-  depths,
-}: { rows: readonly QueueRow[] } & Pick<Props, "perform" | "depths">) {
+function Summary({ rows, depths }: { rows: readonly QueueRow[]; depths: Depths }) {
+  const moved = (count: unknown) => `Moved ${count} ${count === 1 ? "message" : "messages"}.`;
   const warning = "All dead letters return to the queue, and are delivered again.";
   const actions = ({ name, isPaused, isWritable, dead }: QueueRow) =>
     isWritable && (
       <div class="actions">
-        {button(perform, isPaused ? "Resume" : "Pause", { name, action: isPaused ? "resume" : "pause" })}
-        {dead > 0 && button(perform, "Redrive", { name, action: "redrive" }, warning)}
+        {isPaused
+          ? button("Resume", { name, action: "resume" }, () => "The queue is active.")
+          : button("Pause", { name, action: "pause" }, () => "The queue is paused.")}
+        {button("Redrive", { name, action: "redrive" }, moved, warning, dead > 0)}
       </div>
     );
   return (
@@ -128,7 +134,7 @@ function Summary({
       columns={{
         Name: ({ name }) => (
           <a class="name" title={name} href={linkTo("queues", name)}>
-            {name}
+            {visible(name)}
           </a>
         ),
         State: (row) =>

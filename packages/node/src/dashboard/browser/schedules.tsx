@@ -1,22 +1,18 @@
 /** The list of schedules, and the runs of one schedule. */
 import type { VNode } from "preact";
+import { type Action, ActionButton } from "./actions.tsx";
 import type { RunRow, ScheduleRow } from "./model.ts";
-import { type Action, ActionButton, duration, List, linkTo, number, Table, time } from "./parts.tsx";
-
-interface Props {
-  readonly prefix: string;
-  /** If set, only this schedule is shown, with its runs. */
-  readonly name: string | undefined;
-  readonly perform: (action: Action) => void;
-}
+import { List } from "./pagedList.tsx";
+import { duration, linkTo, number, Table, time, visible } from "./parts.tsx";
 
 const tones: Record<string, string> = { running: "good", completed: "good", failed: "bad", missed: "warn" };
 
-export function Schedules({ prefix, name, perform }: Props): VNode {
+/** If `name` is set, only this schedule is shown, with its runs. */
+export function Schedules({ name }: { name: string | undefined }): VNode {
   if (name === undefined) {
     return (
-      <List<ScheduleRow> title="Schedules" path="schedules" prefix={prefix}>
-        {({ rows }) => <Summary rows={rows} perform={perform} />}
+      <List<ScheduleRow> title="Schedules" path="schedules" steadyBy="name">
+        {({ rows }) => <Summary rows={rows} />}
       </List>
     );
   }
@@ -27,24 +23,29 @@ export function Schedules({ prefix, name, perform }: Props): VNode {
       <List<ScheduleRow> title="Schedule" path="schedules" tools={tools} {...only}>
         {({ rows, nowMs }) => (
           <>
-            <Summary rows={rows} perform={perform} />
-            <ActiveRuns schedule={rows[0]!} nowMs={nowMs} perform={perform} />
+            <Summary rows={rows} />
+            <ActiveRuns schedule={rows[0]!} nowMs={nowMs} />
           </>
         )}
       </List>
-      <List<RunRow> title="History" path="runs" prefix={`${name}#`} empty="No run has finished.">
-        {({ rows, nowMs }) => <History name={name} rows={rows} nowMs={nowMs} perform={perform} />}
+      <List<RunRow>
+        title="History"
+        path="runs"
+        steadyBy="key"
+        prefix={`${name}#`}
+        empty="No run has finished."
+      >
+        {({ rows, nowMs }) => <History name={name} rows={rows} nowMs={nowMs} />}
       </List>
     </>
   );
 }
 
-function Summary({ rows, perform }: { rows: readonly ScheduleRow[] } & Pick<Props, "perform">) {
+function Summary({ rows }: { rows: readonly ScheduleRow[] }) {
   const actions = ({ name, isPaused, isWritable }: ScheduleRow) => {
-    const button = (label: string, action: string, more?: Partial<Action>) => (
+    const button = (label: string, action: string, more: Pick<Action, "warning" | "report">) => (
       <ActionButton
         label={label}
-        perform={perform}
         action={{ path: "schedule", query: { name, action }, title: `${label}: ${name}`, ...more }}
       />
     );
@@ -54,7 +55,9 @@ function Summary({ rows, perform }: { rows: readonly ScheduleRow[] } & Pick<Prop
       isWritable && (
         <div class="actions">
           {button("Run now", "trigger", { warning, report: (id) => `The run ${id} was requested.` })}
-          {isPaused ? button("Resume", "resume") : button("Pause", "pause")}
+          {isPaused
+            ? button("Resume", "resume", { report: () => "The schedule is active." })
+            : button("Pause", "pause", { report: () => "The schedule is paused." })}
         </div>
       )
     );
@@ -67,7 +70,7 @@ function Summary({ rows, perform }: { rows: readonly ScheduleRow[] } & Pick<Prop
         Name: ({ name, cron }) => (
           <>
             <a class="name" title={name} href={linkTo("schedules", name)}>
-              {name}
+              {visible(name)}
             </a>
             <code class="muted brief">{cron}</code>
           </>
@@ -114,7 +117,7 @@ function Summary({ rows, perform }: { rows: readonly ScheduleRow[] } & Pick<Prop
   );
 }
 
-function ActiveRuns(props: { schedule: ScheduleRow; nowMs: number } & Pick<Props, "perform">) {
+function ActiveRuns(props: { schedule: ScheduleRow; nowMs: number }) {
   const { name, active, isWritable } = props.schedule;
   const cancel = ({ id: run }: RunRow) => {
     const action = {
@@ -123,22 +126,25 @@ function ActiveRuns(props: { schedule: ScheduleRow; nowMs: number } & Pick<Props
       title: `Cancel run: ${run}`,
       warning:
         "The job's signal aborts, and the run gets no further attempt. Work that is already done is not undone.",
-      report: (wasActive: unknown) => (wasActive === false ? "The run has already finished." : ""),
+      report: (wasActive: unknown) =>
+        wasActive ? "The runner was asked to cancel the run." : "The run has already finished.",
     };
     return (
       <div class="actions">
-        <ActionButton label="Cancel run" action={action} perform={props.perform} />
+        <ActionButton label="Cancel run" action={action} />
       </div>
     );
   };
   const columns = { ...runColumns(props.nowMs), ...(isWritable && { Actions: cancel }) };
-  return active.length === 0 ? null : <Table rows={active} id="key" columns={columns} />;
+  return active.length === 0 ? null : <Table rows={active} id="id" columns={columns} />;
 }
 
-function History(props: { name: string; rows: readonly RunRow[]; nowMs: number } & Pick<Props, "perform">) {
+function History(props: { name: string; rows: readonly RunRow[]; nowMs: number }) {
   const { name, rows } = props;
-  // Only the latest record of a run says how it has ended.
-  const retryable = rows.filter((row) => row.mayRetry && rows.find(({ id }) => id === row.id) === row);
+  // Only the latest record of a run says how it has ended. It has the highest key.
+  const retryable = rows.filter(
+    (row) => row.mayRetry && !rows.some(({ id, key }) => id === row.id && key > row.key),
+  );
   const retry = (row: RunRow) => {
     const action = {
       path: "schedule",
@@ -153,7 +159,7 @@ function History(props: { name: string; rows: readonly RunRow[]; nowMs: number }
     return (
       retryable.includes(row) && (
         <div class="actions">
-          <ActionButton label="Retry" action={action} perform={props.perform} />
+          <ActionButton label="Retry" action={action} />
         </div>
       )
     );

@@ -1,8 +1,10 @@
 /** The timeline of lease holders. Each row expands to a table of the same data, which screen readers can read. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
+import { type Action, ActionButton } from "./actions.tsx";
 import type { Grant, LeaseRow } from "./model.ts";
-import { duration, List, type Perform, Table, time } from "./parts.tsx";
+import { List } from "./pagedList.tsx";
+import { duration, type Shown, Table, time, visible } from "./parts.tsx";
 
 const spans = {
   "Fit history": 0,
@@ -31,7 +33,8 @@ interface Span {
   readonly toMs: number;
 }
 
-export function Timeline({ prefix, perform }: { prefix: string; perform: Perform }): VNode {
+/** If `name` is set, only this lease is shown. */
+export function Timeline({ name, isAdmin }: { name: string | undefined; isAdmin: boolean }): VNode {
   const [spanMs, setSpanMs] = useState(0);
   const picker = (
     <select aria-label="Time span" onChange={(event) => setSpanMs(Number(event.currentTarget.value))}>
@@ -42,8 +45,18 @@ export function Timeline({ prefix, perform }: { prefix: string; perform: Perform
       ))}
     </select>
   );
+  const only = name !== undefined && {
+    prefix: name,
+    query: { exact: "true" },
+    empty: `The lease "${name}" has no holder and no history.`,
+    tools: (
+      <>
+        <a href="#leases">All leases</a> {picker}
+      </>
+    ),
+  };
   return (
-    <List<LeaseRow> title="Lease holders" path="leases" prefix={prefix} tools={picker}>
+    <List<LeaseRow> title="Lease holders" path="leases" steadyBy="name" tools={picker} {...only}>
       {({ rows, nowMs }) => {
         const starts = rows.flatMap(({ grants }) => grants.map(({ fromMs }) => fromMs || nowMs));
         const widthMs = spanMs || Math.max(10_000, nowMs - Math.min(...starts));
@@ -60,7 +73,7 @@ export function Timeline({ prefix, perform }: { prefix: string; perform: Perform
               <span>Now</span>
             </div>
             {rows.map((lease) => (
-              <Lease key={lease.name} lease={lease} span={span} perform={perform} />
+              <Lease key={lease.name} lease={lease} span={span} isAdmin={isAdmin} />
             ))}
           </div>
         );
@@ -69,16 +82,29 @@ export function Timeline({ prefix, perform }: { prefix: string; perform: Perform
   );
 }
 
-function Lease({ lease, span, perform }: { lease: LeaseRow; span: Span; perform: Perform }) {
+/** Names the grants that the page shows, so that a later holder keeps the lease. */
+function breakOf({ name, grants, holders, isEndless }: LeaseRow): Action {
+  const held = grants.filter(({ end }) => end === undefined);
+  const names = held.map(({ holder }) => holder).join(", ");
+  const others = holders > held.length ? ` The other ${holders - held.length} holders keep it.` : "";
+  const effect = isEndless
+    ? 'A holder without a TTL is only notified, and keeps the lease until it releases it. To end it at once, run "quorate lease break" with --force.'
+    : "The next waiter gets the lease after the holder has stopped or its deadline has passed.";
+  return {
+    path: "break",
+    query: { name, terms: held.map(({ term }) => term).join() },
+    title: `Break ${name}`,
+    warning: `This revokes the lease of ${names}.${others} ${effect}`,
+    report: (count) => (count === 0 ? `The lease is no longer held by ${names}.` : `Revoked. ${effect}`),
+  };
+}
+
+function Lease({ lease, span, isAdmin }: { lease: Shown<LeaseRow>; span: Span; isAdmin: boolean }) {
   const [isOpen, setOpen] = useState(false);
   const { name, grants, holders, waiting, state } = lease;
   const holder = holders > 1 ? `${holders} holders` : grants.find(({ end }) => end === undefined)?.holder;
-  const warning =
-    "Whoever holds the lease when you confirm loses it. The next waiter gets it after the holder has stopped or its deadline has passed.";
-  const title = `Break ${name}`;
-  const report = (wasHeld: unknown) => (wasHeld ? "" : "The lease was not held.");
   return (
-    <article aria-label={name}>
+    <article aria-label={name} inert={lease.isGone === true}>
       <div class="lease">
         <button
           type="button"
@@ -87,7 +113,7 @@ function Lease({ lease, span, perform }: { lease: LeaseRow; span: Span; perform:
           aria-expanded={isOpen}
           onClick={() => setOpen(!isOpen)}
         >
-          {name.replace(/^quorate\//, "…/")}
+          {visible(name.replace(/^quorate\//, "…/"))}
         </button>
         <div class="track">
           {lanesOf(grants, span).map((lane) => (
@@ -102,16 +128,7 @@ function Lease({ lease, span, perform }: { lease: LeaseRow; span: Span; perform:
           {holder} {state !== "held" && <span class="badge">{state}</span>}{" "}
           {waiting > 0 && <span class="badge">{waiting} waiting</span>}
         </span>
-        {perform && (
-          <button
-            type="button"
-            aria-label={title}
-            disabled={holders === 0}
-            onClick={() => perform({ path: "break", query: { name }, title, warning, report })}
-          >
-            Break
-          </button>
-        )}
+        {isAdmin && <ActionButton label="Break" action={breakOf(lease)} isPossible={holders > 0} />}
       </div>
       {isOpen && <History lease={lease} nowMs={span.toMs} />}
     </article>
