@@ -4,7 +4,7 @@ export type { AuditLog } from "./server/access/audit.ts";
 export type { Guard } from "./server/access/guard.ts";
 export { notCaughtUp, notLeader } from "./server/errors.ts";
 export { firstRevision } from "./server/firstRevision.ts";
-export { reportedMembers } from "./server/handlers/dispatch.ts";
+export { publicWarningCodes, reportedMembers } from "./server/handlers/dispatch.ts";
 export {
   type KnownVersions,
   type MemberRequest,

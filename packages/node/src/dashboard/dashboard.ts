@@ -1,10 +1,9 @@
 /** Answers the requests of the dashboard. The node does work for the dashboard only while a page is open. */
 
-import { invalidArgument, onAbort, QuorateError, type Steps, type WarningCode } from "@quorate/base";
+import { invalidArgument, onAbort, QuorateError, type Steps } from "@quorate/base";
 import type { ClusterStatus, NodeReport } from "@quorate/client";
 import { type ClientCluster, deleteDeadLetter } from "@quorate/client/internal";
-import type { Guard } from "@quorate/kv";
-import { notCaughtUp } from "@quorate/kv";
+import { type Guard, notCaughtUp, publicWarningCodes } from "@quorate/kv";
 import {
   type AccessLevel,
   type ByteString,
@@ -47,14 +46,6 @@ const processActions: readonly ProcessAction[] = [
 ];
 const maxShownAlarms = 50;
 const maxShownPrefixes = 100;
-/** The warnings that a node reports to every user. The others can name the leases of other users. */
-const publicCodes: readonly WarningCode[] = [
-  "WRITES_STALLED",
-  "WRITES_REFUSED",
-  "OTHER_CLUSTER",
-  "LINK_BROKEN",
-  "DISK_LOW",
-];
 
 export class Dashboard {
   readonly #sources: DashboardSources;
@@ -339,7 +330,7 @@ function statusOf({ raft, host }: DashboardSources, reached: ClusterStatus, guar
     .filter(({ role }) => role !== "unreachable")
     .map(({ id, warnings }) => ({
       id,
-      warnings: warnings.filter(({ code }) => isMonitor || publicCodes.includes(code)),
+      warnings: warnings.filter(({ code }) => isMonitor || publicWarningCodes.includes(code)),
     }));
   const isolated = members.filter(({ isIsolated }) => isIsolated);
   const unreachable = members.filter(({ role }) => role === "unreachable");
