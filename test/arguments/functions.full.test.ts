@@ -178,6 +178,7 @@ it("a virtual world fails only with a QuorateError", async () => {
       stateOf: ["n1"],
       start: [made(stopped)],
       partition: { each: [[["n1"]]] },
+      links: { each: [[]] },
       cut: ["n1", "n1"],
       inject: [{ kind: "pause", node: "n1", forMs: 1 }],
       heal: [made((target: World) => target.cut("n1", "n1"))],

@@ -46,6 +46,37 @@ it.each<[unknown, RegExp]>([
   );
 });
 
+it("keeps only the given links between nodes, and those of clients, until it is healed", async () => {
+  await virtualCluster({ nodes: 5 }, async (world) => {
+    const writers = () =>
+      Promise.all(
+        world.nodes.map((name) =>
+          world
+            .node(name)
+            .kv.put("k", 1, { timeoutMs: 2_000 })
+            .then(
+              () => name,
+              () => "-",
+            ),
+        ),
+      );
+    const fault = world.links(["n1", "n2"], ["n3", "n2"], ["n1", "n3"], ["n4", "n5"]);
+    expect(await writers()).toEqual(["n1", "n2", "n3", "-", "-"]);
+    expect(await canWrite(world, 10_000)).toBe(true);
+    world.heal(fault);
+    expect(await writers()).toEqual(world.nodes);
+  });
+});
+
+it.each<[unknown, string]>([
+  [["n1", "n4"], "Unknown node n4. Nodes: n1, n2, n3."],
+  [["n1", "n1"], "A link must be two nodes"],
+  [["n1", "n2", "n3"], "A link must be two nodes"],
+  ["n1-n2", 'such as ["n1", "n2"], but is "n1-n2"'],
+])("refuses the link %j", async (link, message) => {
+  await expect(virtualCluster({}, async (world) => world.links(link as never))).rejects.toThrow(message);
+});
+
 it("injects the faults of its profile until they are stopped, whether or not it is recorded", async () => {
   const recorder = new RunRecorder();
   const main = async (world: VirtualWorld): Promise<number> => {

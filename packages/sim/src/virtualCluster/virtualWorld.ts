@@ -384,6 +384,23 @@ export class VirtualWorld {
   }
 
   /**
+   * Keeps only the given links between nodes, in both directions, and cuts the others until `heal` is called. Clients
+   * still reach every node. Throws `INVALID_ARGUMENT` unless each link is a pair of different nodes.
+   */
+  links(...links: readonly (readonly [string, string])[]): Fault {
+    for (const link of links) {
+      if (!Array.isArray(link) || link.length !== 2 || link[0] === link[1]) {
+        throw invalidArgument(`A link must be two nodes, such as ["n1", "n2"], but is ${showValue(link)}.`);
+      }
+      for (const name of link) this.#host(name);
+    }
+    const cuts = this.#hostNames
+      .flatMap((from) => this.#hostNames.map((to) => [from, to] as const))
+      .filter(([from, to]) => from !== to && !links.some((link) => link.includes(from) && link.includes(to)));
+    return this.inject({ kind: "partition", cuts });
+  }
+
+  /**
    * Injects a fault of any kind that a schedule can hold. It ends after `forMs`, or when the returned object is passed
    * to `heal`. Throws `INVALID_ARGUMENT` if the fault is invalid, or if it needs autopilot and the run has no profile.
    */
@@ -406,15 +423,15 @@ export class VirtualWorld {
   }
 
   /**
-   * Ends a fault that `inject`, `partition` or `cut` returned. Other faults stay in effect, even on the same node or
-   * path. Without an argument, ends all of these faults and the current faults of the profile. Lost data and changes of
-   * the membership are not undone.
+   * Ends a fault that `inject`, `partition`, `links` or `cut` returned. Other faults stay in effect, even on the same
+   * node or path. Without an argument, ends all of these faults and the current faults of the profile. Lost data and
+   * changes of the membership are not undone.
    */
   heal(fault?: Fault): void {
     const { nemesis } = this.#stage;
     if (fault !== undefined && !nemesis.injected.some((each) => each.fault === fault)) {
       throw invalidArgument(
-        `Expected the result of inject(), partition() or cut(), but got ${showValue(fault)}.`,
+        `Expected the result of inject(), partition(), links() or cut(), but got ${showValue(fault)}.`,
       );
     }
     const label = fault === undefined ? "every fault heals" : `${faultLabel(fault)} heals`;
