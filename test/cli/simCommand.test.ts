@@ -27,7 +27,9 @@ function outcome(seed: number, probes: readonly string[] = [], fails = false): S
     faults: [],
     operations: ["reads", "writes", "writes"],
     invariants: ["Raft safety"],
+    virtualMs: 100,
     story: [],
+    outageMs: 0,
     failure: fails ? failure : undefined,
   };
 }
@@ -47,7 +49,31 @@ describe("the options of quorate sim", () => {
     });
   });
 
+  it.each(["n1-n2,n2-n3", " N2 - n1 , n3-n2,", "n1-n2,n2-n3,n2-n1"])("cut all links except %j", (links) => {
+    const { durationMs, from, partition, to } = parse({ links, nodes: "3", at: "1s" });
+    expect([from, to, durationMs]).toEqual([1, 1, 7_000]);
+    const cuts = [
+      ["n1", "n3"],
+      ["n3", "n1"],
+    ];
+    expect(sim.partitionSchedule(1, partition!, durationMs)).toMatchObject({
+      nodes: 3,
+      faults: [{ atMs: 1_000, fault: { kind: "partition", cuts, forMs: 3_000 } }],
+    });
+  });
+
   it.each<[ParsedOptions, RegExp]>([
+    [{ links: "n1:n2" }, /--links must be pairs .* but has "n1:n2"/],
+    [{ links: "n1-n2 n2-n3" }, /with commas between them/],
+    [{ links: "n1-n2-n3" }, /--links must be pairs .* but has "n1-n2-n3"/],
+    [{ links: "n1,n2" }, /--links must be pairs .* but has "n1"/],
+    [{ links: "n1-n2,,n2-n3" }, /--links must be a list with one comma/],
+    [{ links: "n1-n4", nodes: "3" }, /--links names n4, but the nodes are n1 to n3/],
+    [{ links: "n1-n2,n2-n2" }, /--links has n2-n2, but a link needs two different nodes/],
+    [{ links: "n1-n2,n2-n3,n3-n1", nodes: "3" }, /it has all of them/],
+    [{ links: "n1-n2", partition: "n3" }, /--links cannot be used with --partition/],
+    [{ links: "n1-n2", profile: "disks" }, /--profile cannot be used with --links/],
+    [{ links: "n1-n2", replay: "f" }, /--links cannot be used with --replay/],
     [{ seed: "9..1" }, /--seed must be a seed or a range/],
     [{ seed: "1..2", html: "f" }, /--html requires --seed with one seed/],
     [{ html: "f" }, /--html requires --seed/],
@@ -55,7 +81,7 @@ describe("the options of quorate sim", () => {
     [{ profile: "floods" }, /--profile must be one of swarm, healthy/],
     [{ replay: "f", nodes: "3" }, /--nodes cannot be used with --replay/],
     [{ trace: true }, /--trace requires --seed with one seed/],
-    [{ heal: "2s" }, /--heal requires --partition/],
+    [{ heal: "2s" }, /--heal requires --partition or --links/],
     [{ partition: "n1", profile: "disks" }, /--profile cannot be used with --partition/],
     [{ partition: "n6" }, /--partition must name some of the nodes n1 to n5/],
     [{ partition: "n1/n1" }, /--partition must name/],
@@ -102,6 +128,15 @@ describe("the tally of seeds", () => {
     expect(tally.lines(true).slice(0, 3)).toEqual(["PROBE  SEEDS", "a      1", "b      2"]);
     expect(tally.missing(["a", "c"])).toEqual(["c"]);
     expect(tally.progress(4)).toBe("2 of 4 seeds, 1.0 seeds/s, 10 events/s");
+  });
+
+  it("names the outages above the verdict", () => {
+    const tally = new SimTally(() => 0);
+    tally.add({ ...outcome(1), outageMs: 3_000 });
+    expect(tally.lines().at(-3)).toMatch(/^Outage: no read or write succeeded for 3000 ms/);
+    tally.add({ ...outcome(2), outageMs: 1_200 });
+    tally.add(outcome(3));
+    expect(tally.lines().at(-3)).toMatch(/^Outage in 2 of 3 seeds: .* for up to 3000 ms/);
   });
 });
 

@@ -74,7 +74,27 @@ describe("quorate sim", () => {
     const { traceHash } = await simulate({ seed: 5, nodes: 3, durationMs: 500 });
     expect(lines.at(-1)).toBe(`trace hash ${traceHash}`);
     expect(lines.join("\n")).toMatch(/^TIME .*\nChecked: Raft safety, .*linearizability/s);
+    expect(lines).toContain("Wrote the timeline to run.html");
     expect(await readFile(join(folder, "run.html"), "utf8")).toContain("<title>Run of seed 5</title>");
+  });
+
+  it("prints only JSON with --json and --html", async () => {
+    const args = ["sim", "--links", "n1-n2", "--nodes", "3", "--json", "--html", "links.html"];
+    const { stderr, stdout } = await run(quorate, args, { cwd: folder });
+    expect(stderr).toBe("Wrote the timeline to links.html\n");
+    expect(JSON.parse(`[${stdout.trim().split("\n")}]`)).toHaveLength(2);
+  });
+
+  it("reports the outage of each seed in a range", async () => {
+    const lines = await linesOf(["--links", "n1-n2", "--seed", "1..2"]);
+    expect(lines.at(-3)).toMatch(/^Outage in 2 of 2 seeds: no read or write succeeded for up to 3\d{3} ms/);
+  });
+
+  it("rejects a second --links, instead of dropping the first", async () => {
+    await expect(linesOf(["--links", "n1-n2", "--links", "n2-n3"])).rejects.toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining("--links is given twice"),
+    });
   });
 
   it.each(["missing/run.html", "."])("rejects --html %s before the run", async (file) => {

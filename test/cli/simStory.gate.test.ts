@@ -1,13 +1,14 @@
-/** Compares the printed story of a run with the trace, the recording and the schedule of a second, untold run. */
+/** Compares the printed story of a run with the trace, the recording and the schedule of a second run. */
 import { RunRecorder, simulate } from "@quorate/sim";
 import {
   partitionSchedule,
   type ReplayOptions,
+  type Schedule,
   type SimulationOptions,
-  simulateWithStory,
 } from "@quorate/sim/internal";
 import { expect, it } from "vitest";
 import { storyLines } from "../../packages/cli/src/sim/report.ts";
+import { runSeed } from "../../packages/cli/src/sim/seedRun.ts";
 import { describePartition, type Path } from "../../packages/sim-cluster/src/faults/fault.ts";
 import {
   intervalKinds,
@@ -15,7 +16,10 @@ import {
   type RunRecording,
   roles,
 } from "../../packages/sim-cluster/src/viewer/browser/recording.ts";
+import { fullTag } from "../harness/settings.ts";
 
+const full = { tags: [fullTag] };
+const fiveNodes = ["n1", "n2", "n3", "n4", "n5"];
 const seconds = (ms: number): string => (ms / 1_000).toFixed(2);
 
 /** Returns the rows of the printed table, as objects whose keys are its headings. */
@@ -47,12 +51,13 @@ function callsOf(
 }
 
 async function tell(options: SimulationOptions | ReplayOptions) {
-  const { story, traceHash } = await simulateWithStory(options);
+  const outcome = await runSeed(options);
+  const { story, traceHash } = outcome;
   const recorder = new RunRecorder({ messages: false });
   const trace: string[] = [];
   const run = await simulate({ ...options, recorder, onLine: (line) => trace.push(line) });
   expect([run.violations, run.traceHash]).toEqual([[], traceHash]);
-  const lines = storyLines(story);
+  const lines = storyLines(outcome);
   return { lines, rows: parse(lines), story, trace, schedule: run.schedule, recording: recorder.recording() };
 }
 
@@ -64,8 +69,14 @@ it("tells every fault, healing, election, holder and call of a random run, on on
   });
   const { durationMs: endMs, faults } = schedule;
   const timesOf = (pattern: RegExp) => rows.flatMap(({ TIME, EVENT }) => (pattern.test(EVENT!) ? TIME : []));
-  expect(lines.length).toBeLessThan(45);
+  expect(lines.length).toBeLessThan(60);
   expect(rows.at(-1)?.TIME).toBe(seconds(endMs));
+  expect(recording.lines.slice(0, story.length)).toEqual(story.map(({ calls: _, ...line }) => line));
+  expect(recording.lines.flatMap(({ kind, text }) => (kind === "phase" ? text.split(":")[0] : []))).toEqual([
+    "the safety phase ends",
+    "liveness phase",
+    "convergence phase",
+  ]);
 
   expect(timesOf(/^partition .* ms$/)).toEqual(faults.map(({ atMs }) => seconds(atMs)));
   const healings = faults.map(({ atMs, fault }) => atMs + fault.forMs).filter((ms) => ms < endMs);
@@ -125,7 +136,7 @@ it("shows when each node was really down, although some crashes come late or nev
   const { endMs, kind, node, startMs } = recording.intervals;
   const downs = startMs.flatMap((fromMs, row) => {
     if (intervalKinds[kind[row]!] !== "down" || fromMs >= schedule.durationMs) return [];
-    const hasEnded = endMs[row]! >= 0 && endMs[row]! < schedule.durationMs;
+    const hasEnded = endMs[row]! >= 0;
     return `${seconds(fromMs)} ${recording.nodes[node[row]!]} is down${hasEnded ? ` for ${Math.round(endMs[row]! - fromMs)} ms` : ""}`;
   });
   expect(downs.length).toBeGreaterThan(5);
@@ -161,13 +172,80 @@ it("shows that the minority of a scripted partition serves nothing, and loses it
   expect(Number(second)).toBeGreaterThan(Number(first));
 });
 
+/** Runs only the safety phase of `--links`, whose first leader is n5. `earlier` adds faults. */
+async function linksStory(links: string, ...earlier: Schedule["faults"]) {
+  const partition = { nodes: fiveNodes, links: links.split(",").map((link) => link.split("-")) };
+  const schedule = partitionSchedule(1, { ...partition, atMs: 2_000, healMs: 5_000 }, 5_500);
+  const faults = [...earlier, ...schedule.faults];
+  const { outageMs, story } = await runSeed({ schedule: { ...schedule, faults, checksLiveness: false } });
+  const texts = story.map(({ text }) => text);
+  expect(texts[1]).toBe("n5 is elected in Raft term 1");
+  return {
+    outageMs,
+    texts,
+    during: story.flatMap(({ atMs, text }) => (atMs > 2_000 && atMs < 5_000 ? text : [])),
+  };
+}
+
+it("tells why a leader without a quorum is replaced, and no outage", full, async () => {
+  const { during, outageMs } = await linksStory("n1-n2,n1-n3,n1-n4,n1-n5");
+  expect(during.slice(0, 3)).toEqual([
+    "votes for n2 n3 n4 are refused by n1: the voter hears from a leader",
+    "n5 steps down: it hears from no quorum",
+    "n1 is elected in Raft term 2",
+  ]);
+  expect(outageMs).toBe(0);
+});
+
+it("tells the refusals of a constrained election in one line, and its outage", async () => {
+  const lag = { atMs: 1_500, fault: { kind: "partition", groups: [["n1"]], forMs: 500 } } as const;
+  const { during, outageMs, texts } = await linksStory("n1-n2,n1-n3,n1-n4", lag);
+  expect(during.filter((text) => /behind/.test(text))).toEqual([
+    expect.stringMatching(
+      /^votes for n1 are refused by n2 n3 n4.*log is behind \(\d\d times in 2\d{3} ms\)$/,
+    ),
+  ]);
+  expect(during.length).toBeLessThan(7);
+  expect(outageMs).toBeGreaterThan(2_900);
+  expect(texts).toContain(`outage: no read or write has succeeded in the last ${outageMs} ms`);
+});
+
+it("tells the entries that a replaced leader and its follower overwrite", full, async () => {
+  const { texts } = await linksStory("n1-n2,n1-n3,n2-n3,n4-n5");
+  expect(texts.filter((text) => /overwrites/.test(text)).sort()).toEqual([
+    expect.stringMatching(/^n4 overwrites entry \d+ of Raft term 1/),
+    expect.stringMatching(/^n5 overwrites entry \d+ of Raft term 1(, and \d+ more)?$/),
+  ]);
+});
+
 it.each([
-  ["halves", "12 21 13 31", "n1 | n2 n3"],
-  ["leader out only", "21 31", "one way from n2 n3 to n1"],
-  ["bridge", "12 21", "n1 | n2 (others reach both)"],
-  ["chain", "13 31 14 41 24 42", "that leaves the chain n1-n2 n2-n3 n3-n4"],
-  [undefined, "12 23", "n1↛n2 n2↛n3"],
-] as const)("describes the cuts of the shape %s", (shape, paths, text) => {
+  [{ kind: "transfer", target: "n1", times: 1, forMs: 10 }, "it has learned of Raft term 2"],
+  [
+    { kind: "member", steps: [{ action: "demote", node: "n5" }], crashAt: "never", forMs: 10 },
+    "it is no longer a voter",
+  ],
+] as const)("tells why a leader steps down after %j", full, async (fault, reason) => {
+  const faults = [{ atMs: 1_000, fault }];
+  const base = partitionSchedule(1, { sides: [fiveNodes], atMs: 1_000, healMs: 1_001 }, 1_300);
+  const { story } = await runSeed({ schedule: { ...base, faults, checksLiveness: false } });
+  expect(story.flatMap(({ text }) => (/steps down/.test(text) ? text : []))).toEqual([
+    `n5 steps down: ${reason}`,
+  ]);
+});
+
+it.each([
+  [3, "12 21 13 31", "n1 | n2 n3"],
+  [4, "12 21 13 31", "that cuts only n1-n2,n1-n3"],
+  [3, "21 31", "one way from n2 n3 to n1"],
+  [5, "15 51", "that cuts only n1-n5"],
+  [4, "23 32 24 42 34 43", "that leaves only n1-n2,n1-n3,n1-n4"],
+  [3, "12 21 13 31 23 32", "that leaves only the links of clients"],
+  [3, "12 23", "n1↛n2 n2↛n3"],
+  [0, "15 51", "that cuts only n1-n5"],
+])("describes the cuts among %d nodes: %s", (count, paths, text) => {
   const cuts = paths.split(" ").map(([from, to]): Path => [`n${from}`, `n${to}`]);
-  expect(describePartition({ kind: "partition", ...(shape && { shape }), cuts, forMs: 1 })).toBe(text);
+  const nodes = count === 0 ? undefined : fiveNodes.slice(0, count).map((name) => ({ name }));
+  // A schedule file gives every list of cuts this shape by default.
+  const shape = nodes && { shape: "halves" as const };
+  expect(describePartition({ kind: "partition", ...shape, cuts, forMs: 1 }, nodes)).toBe(text);
 });

@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { RunRecorder, renderPage, simulate } from "@quorate/sim";
+import { partitionSchedule } from "@quorate/sim/internal";
 import { type BrowserContext, chromium, type Page } from "playwright-core";
 import { describe, expect, it } from "vitest";
 import type { RecordedStep, RunRecording } from "../../packages/sim-cluster/src/viewer/browser/recording.ts";
@@ -173,7 +174,7 @@ describe("the run viewer", () => {
     const { page } = open;
     const titles = new Set<string>();
     // In the whole run, 30 s is at this x coordinate.
-    const x = 584;
+    const x = 486;
     for (let y = 180; y < 700; y += 20) {
       await page.mouse.click(x, y);
       await open.arrows();
@@ -214,6 +215,45 @@ describe("the run viewer", () => {
     expect(await clickAt(250)).toBe("<b>0 relay.ts:7");
     await page.click("#story button:last-child");
     expect([await selected(), await open.text("#cursor-time")]).toEqual(["<b>2 relay.ts:7", "50,000 ms"]);
+    expect(open.consoleOutput).toEqual([]);
+  });
+
+  it("lists the story with its leases and phases, and steps over a partition at once", async ({ skip }) => {
+    const missing = missingRequirement(["chromium"], false);
+    if (missing !== undefined) skip(missing);
+    const recorder = new RunRecorder();
+    const sides = [
+      ["n4", "n5"],
+      ["n1", "n2", "n3"],
+    ];
+    await simulate({
+      schedule: partitionSchedule(1, { sides, atMs: 2_000, healMs: 5_000 }, 8_000),
+      recorder,
+    });
+    const recording = recorder.recording();
+    await using open = await OpenPage.of(recording, "light");
+    const { page } = open;
+    const listed = await page.locator("#story span").allTextContents();
+    expect(listed.map((text) => text.trim())).toEqual(recording.lines.map(({ text }) => text));
+    const { texts } = await open.labelsAfter("0");
+    expect(texts).toEqual(
+      expect.arrayContaining(["l1 acquires lease x", "l1 loses lease x", "convergence phase"]),
+    );
+
+    await page.click("#story button:has-text('for 3000 ms')");
+    await open.arrows();
+    expect([await open.text("#event h3"), await open.text("#cursor-time")]).toEqual([
+      "partition n4 n5 l1 | n1 n2 n3 l2 for 3000 ms",
+      "2,000 ms",
+    ]);
+    for (const key of ["Shift+ArrowRight", "Shift+ArrowLeft", "Shift+ArrowLeft"]) {
+      await page.keyboard.press(key);
+      await open.arrows();
+      expect((await open.text("#cursor-time")) === "2,000 ms").toBe(
+        (await open.text("#event h3")).includes("|"),
+      );
+    }
+    expect(await open.text("#story [aria-current=true]")).toContain("l1 acquires lease x");
     expect(open.consoleOutput).toEqual([]);
   });
 

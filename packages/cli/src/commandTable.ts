@@ -564,6 +564,7 @@ export const commandTable: readonly CommandSpec[] = [
       "nodes",
       "profile",
       "partition",
+      "links",
       "at",
       "heal",
       "layer",
@@ -576,7 +577,8 @@ export const commandTable: readonly CommandSpec[] = [
       "json",
       "list",
     ],
-    example: "--partition n1,n2 --at 2s --heal 5s\n--seed 7 --profile partitions\n--seed 1..100",
+    example:
+      "--partition n1,n2 --at 2s --heal 5s\n--nodes 3 --links n1-n2,n2-n3\n--seed 7 --profile partitions --html run.html\n--seed 1..100",
     notes:
       "To search longer, give --seed a larger range. A failing schedule is saved as quorate-sim-SEED.json. Shrink it with --replay FILE --minimize.",
     optionDescriptions: {

@@ -43,6 +43,7 @@ const definitions = {
   layer: { value: "LAYER", about: "layer to simulate: store or raft (default: store)" },
   "leave-on-stop": { about: "leave the cluster when a signal stops the node" },
   limit: { value: "N", about: "maximum number of results (default: all)" },
+  links: { value: "LINKS", about: "inject only one fault: keep only these links, such as n1-n2,n2-n3" },
   list: { about: "list profiles, faults and invariants" },
   listen: { value: "ADDRESS", about: "ws://host:port or wss://host:port that the node listens on" },
   "log-level": {

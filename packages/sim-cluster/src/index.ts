@@ -62,7 +62,7 @@ export { haveLeader } from "./phases/liveness/pending.ts";
 export { Recorder, type RecorderOptions, RunRecorder } from "./recorder.ts";
 export { minSeedsForProbes, requiredProbes, requiredProbesFor } from "./requiredProbes.ts";
 export { faultSchema, partialLink, readSchedule, writeSchedule } from "./schedule/json.ts";
-export { partitionSchedule, type ScriptedPartition } from "./schedule/partition.ts";
+export { partitionSchedule, type ScriptedPartition, type Topology } from "./schedule/partition.ts";
 export {
   type Layer,
   layers,
@@ -81,7 +81,7 @@ export {
   simulate,
   violationError,
 } from "./simulate.ts";
-export { type StoryLine, simulateWithStory } from "./story.ts";
+export type { Narrator } from "./story.ts";
 export { type RunSummary, summarize } from "./summary.ts";
 export type { RecordedStep, RunRecording } from "./viewer/browser/recording.ts";
 export { renderPage } from "./viewer/renderPage.ts";

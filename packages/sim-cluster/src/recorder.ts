@@ -1,10 +1,11 @@
 import { invalidArgument, QuorateError } from "@quorate/base";
 import { boolean, number, optionSet, parseOptions } from "@quorate/base/options";
-import type { Event, PeerMessage, RaftState } from "@quorate/raft";
+import type { Event, MemberId, PeerMessage, RaftState } from "@quorate/raft";
 import type { SimulatedCluster } from "./cluster/cluster.ts";
 import type { World } from "./environment/world.ts";
 import type { History } from "./invariants/history.ts";
 import { describeMessage } from "./invariants/traceFormat.ts";
+import { Narrator } from "./story.ts";
 import {
   type IntervalKind,
   intervalColumns,
@@ -17,6 +18,7 @@ import {
   operationKinds,
   outcomes,
   type RecordedFault,
+  type RecordedLine,
   type RecordedStep,
   type RunRecording,
   roles,
@@ -59,6 +61,7 @@ export class Recorder implements RunRecorder {
   /** The steps of the application, if the run has one. */
   steps: readonly RecordedStep[] | undefined;
   story: RunRecording["story"];
+  narrator: Narrator | undefined;
   readonly #maxEvents: number;
   readonly #hasMessages: boolean;
   #run: Recordable | undefined;
@@ -96,12 +99,14 @@ export class Recorder implements RunRecorder {
       throw invalidArgument("A recorder can record only one run. Create another one.");
     }
     this.#run = run;
+    this.narrator = new Narrator(run);
     this.#nodes = run.cluster.hosts.map((host) => host.name);
     this.#spares = run.cluster.hosts.filter((host) => host.isSpare).length;
     run.world.trace.observer = this;
   }
 
   stepped(node: string, state: RaftState, event?: Event): void {
+    this.narrator?.stepped(node, state, event);
     if (this.#hasMessages && event?.kind === "received") this.#arrived(event.from, node, event.message);
     const at = this.#nodeAt(node);
     const row: StateRow = {
@@ -122,7 +127,8 @@ export class Recorder implements RunRecorder {
     this.#bound();
   }
 
-  sent(from: string, to: string, message: PeerMessage): void {
+  sent(from: MemberId, to: MemberId, message: PeerMessage): void {
+    this.narrator?.sent(from, to, message);
     const kind = this.#hasMessages ? kindOf(message) : -1;
     if (kind < 0) return;
     const detail = describeMessage(message);
@@ -140,6 +146,7 @@ export class Recorder implements RunRecorder {
   }
 
   began(kind: IntervalKind, node: string, other?: string): void {
+    this.narrator?.began(kind, node);
     const key = `${kind} ${node} ${other ?? ""}`;
     if (![node, other ?? node].every((name) => this.#nodes.includes(name))) return;
     if (kind === "down") this.#latest.delete(this.#nodeAt(node));
@@ -155,6 +162,7 @@ export class Recorder implements RunRecorder {
   }
 
   ended(kind: IntervalKind, node: string, other?: string): void {
+    this.narrator?.ended(kind, node);
     const key = `${kind} ${node} ${other ?? ""}`;
     const row = this.#open.get(key);
     if (row === undefined) return;
@@ -164,6 +172,11 @@ export class Recorder implements RunRecorder {
 
   faulted(fault: Omit<RecordedFault, "atMs">): void {
     this.#faults.push({ atMs: this.#nowMs, ...fault });
+    this.narrator?.faulted(fault);
+  }
+
+  told(kind: RecordedLine["kind"], text: string): void {
+    this.narrator?.told(kind, text);
   }
 
   operated(client: string, kind: OperationKind, detail: string): (outcome: Outcome) => void {
@@ -176,7 +189,9 @@ export class Recorder implements RunRecorder {
       detail: this.#strings.intern(detail),
     });
     this.#bound();
+    const ended = this.narrator?.operated(client);
     return (outcome) => {
+      ended?.(outcome);
       this.#operations.set(row, "endMs", this.#nowMs);
       this.#operations.set(row, "outcome", outcomes.indexOf(outcome));
     };
@@ -202,7 +217,8 @@ export class Recorder implements RunRecorder {
       operations: this.#operations.table(),
       ...(this.steps && { steps: [...this.steps] }),
       ...(this.story && { story: this.story }),
-      faults: this.#faults.filter(({ atMs }) => atMs >= (this.#cutBeforeMs ?? 0)).slice(-this.#maxEvents),
+      lines: this.#sinceCut(this.narrator?.lines ?? []).map(({ calls: _, ...line }) => line),
+      faults: this.#sinceCut(this.#faults),
       violations: run.history.violations
         .slice(0, this.#maxEvents)
         .map(({ cause: _, ...violation }) => violation),
@@ -234,6 +250,10 @@ export class Recorder implements RunRecorder {
       term: "term" in message ? message.term : 0,
       detail: this.#strings.intern(`${detail} (repeated by the network)`),
     });
+  }
+
+  #sinceCut<Item extends { readonly atMs: number }>(items: readonly Item[]): Item[] {
+    return items.filter(({ atMs }) => atMs >= (this.#cutBeforeMs ?? 0)).slice(-this.#maxEvents);
   }
 
   #statesSinceCut(): Table<StateColumn> {

@@ -51,15 +51,11 @@ export async function simulate(options: SimulationOptions | ReplayOptions): Prom
   return runPhases(openSimulation(settings), settings);
 }
 
-export async function runPhases(
-  simulation: Simulation,
-  settings: Settings,
-  afterSafetyPhase?: () => void,
-): Promise<SimulationResult> {
+export async function runPhases(simulation: Simulation, settings: Settings): Promise<SimulationResult> {
   const { cluster, history, profile } = simulation;
   const { durationMs, operations } = await runSafetyPhase(simulation, settings);
-  afterSafetyPhase?.();
   const checksLiveness = settings.checksLiveness ?? true;
+  simulation.world.trace.tell(describeEnd(simulation, checksLiveness), "phase");
   // Skip the liveness phase for a custom state machine, because the machine does not affect Raft's liveness. In
   // addition, the phase injects its own faults, and this run should contain only the scheduled faults.
   const check = settings.machine === undefined ? checkLiveness : checkConvergence;
@@ -75,6 +71,14 @@ export async function runPhases(
   const faults = simulation.nemesis.injected;
   const schedule = { version, seed, nodes, layer, profile, durationMs, checksLiveness, faults, operations };
   return { ...resultOf(simulation, schedule), checkedOperations };
+}
+
+function describeEnd({ cluster, history }: Simulation, checksLiveness: boolean): string {
+  const [violation] = history.violations;
+  if (violation !== undefined) return `"${violation.invariant}" is violated`;
+  if (!checksLiveness) return "the run ends";
+  if (cluster.isLost) return "the cluster has lost its data, and must report that";
+  return "the safety phase ends: the run heals the cluster, which must recover";
 }
 
 /** Throws `INVARIANT_VIOLATED` with the last lines of the trace if the run has a violation. */

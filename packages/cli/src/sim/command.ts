@@ -5,6 +5,7 @@ import { exitCodes } from "../errors.ts";
 import { readOptionFile, requireWritableFile } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 import { showStatus } from "../terminal.ts";
+import { asField } from "../textTable.ts";
 import { requireBuiltInOperations, type SimOptions, simOptions } from "./options.ts";
 import { listLines, reportFailure, SimTally, storyLines, writeTimeline } from "./report.ts";
 import { runSeeds } from "./seedPool.ts";
@@ -47,16 +48,19 @@ function tasksOf(sim: typeof Sim, settings: SimOptions): readonly SeedTask[] {
 async function runOne(task: SeedTask, settings: SimOptions, tally: SimTally): Promise<boolean> {
   const { html, json, trace } = settings;
   if (html !== undefined) requireWritableFile(html, "--html");
-  const withStory = !json && !trace;
   const tracing = trace ? { keptLines: 0, onLine: (line: string) => print([line]) } : {};
-  const outcome = await runSeed({ ...task, ...tracing }, withStory);
+  const outcome = await runSeed({ ...task, ...tracing });
   const { failure } = outcome;
   tally.add(outcome);
   if (json) print([JSON.stringify(outcomeAsJson(outcome))]);
-  if (withStory) print(storyLines(outcome.story));
+  else if (!trace) print(storyLines(outcome));
   const saved = failure && (await reportFailure(failure, settings));
-  // After a violation, the timeline shows the saved schedule, which may be minimized.
-  if (html !== undefined) await writeTimeline(saved ? { schedule: saved } : task, html);
+  if (html !== undefined) {
+    // After a violation, the timeline shows the saved schedule, which may be minimized.
+    await writeTimeline(saved ? { schedule: saved } : task, html);
+    // With --json, standard output has only JSON.
+    (json ? process.stderr : process.stdout).write(`Wrote the timeline to ${asField(html)}\n`);
+  }
   return failure === undefined;
 }
 

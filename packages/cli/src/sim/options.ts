@@ -1,5 +1,5 @@
 import { listFormat } from "@quorate/base";
-import type { Layer, ProfileName, Schedule, ScriptedPartition } from "@quorate/sim/internal";
+import type { Layer, ProfileName, Schedule, ScriptedPartition, Topology } from "@quorate/sim/internal";
 import { UsageError } from "../errors.ts";
 import type { OptionName } from "../optionTable.ts";
 import { choiceOption, durationOption, textOption } from "../optionValues.ts";
@@ -26,8 +26,9 @@ const defaultSeeds = "1..10";
 const lastSeed = 0xffff_ffff;
 
 const conflicts: Readonly<Partial<Record<OptionName, readonly OptionName[]>>> = {
-  replay: ["seed", "nodes", "profile", "layer", "time", "partition"],
-  partition: ["profile", "layer"],
+  replay: ["seed", "nodes", "profile", "layer", "time", "partition", "links"],
+  partition: ["profile", "layer", "links"],
+  links: ["profile", "layer"],
   json: ["trace"],
 };
 
@@ -67,15 +68,32 @@ export function simOptions(options: ParsedOptions, profiles: readonly ProfileNam
   };
 }
 
-/** Parses sides such as `n1,n2/n3`. The nodes that the option omits are one more side. */
 function partitionOption(options: ParsedOptions, count: number): ScriptedPartition | undefined {
-  const text = textOption(options, "partition");
-  if (text === undefined) {
+  const nodes = Array.from({ length: count }, (_, at) => `n${at + 1}`);
+  const sides = textOption(options, "partition");
+  const links = textOption(options, "links");
+  const topology =
+    sides !== undefined
+      ? parseSides(sides, nodes)
+      : links !== undefined
+        ? parseLinks(links, nodes)
+        : undefined;
+  if (topology === undefined) {
     const given = ["at", "heal"].find((name) => name in options);
-    if (given !== undefined) throw new UsageError(`--${given} requires --partition.`);
+    if (given !== undefined) throw new UsageError(`--${given} requires --partition or --links.`);
     return undefined;
   }
-  const nodes = Array.from({ length: count }, (_, at) => `n${at + 1}`);
+  const atMs = durationOption(options, "at") ?? 2_000;
+  if (atMs < 1_000) {
+    throw new UsageError("--at must be at least 1s, because a new cluster needs all its nodes to form.");
+  }
+  const healMs = durationOption(options, "heal") ?? atMs + 3_000;
+  if (healMs > atMs) return { ...topology, atMs, healMs };
+  throw new UsageError(`--heal counts from the start of the run, so it must be after --at (${atMs} ms).`);
+}
+
+/** Parses sides such as `n1,n2/n3`. The nodes that the option omits are one more side. */
+function parseSides(text: string, nodes: readonly string[]): Topology {
   const named = text
     .toLowerCase()
     .split("/")
@@ -83,18 +101,38 @@ function partitionOption(options: ParsedOptions, count: number): ScriptedPartiti
   const all = named.flat();
   const rest = nodes.filter((node) => !all.includes(node));
   const sides = rest.length > 0 ? [...named, rest] : named;
-  if (sides.length < 2 || all.length + rest.length !== count) {
-    throw new UsageError(
-      `--partition must name some of the nodes n1 to n${count}, each once, such as n1,n2 or n1/n2, but is "${text}".`,
-    );
-  }
-  const atMs = durationOption(options, "at") ?? 2_000;
-  if (atMs < 1_000) {
-    throw new UsageError("--at must be at least 1s, because a new cluster needs all its nodes to form.");
-  }
-  const healMs = durationOption(options, "heal") ?? atMs + 3_000;
-  if (healMs > atMs) return { sides, atMs, healMs };
-  throw new UsageError(`--heal counts from the start of the run, so it must be after --at (${atMs} ms).`);
+  if (sides.length >= 2 && all.length + rest.length === nodes.length) return { sides };
+  throw new UsageError(
+    `--partition must name some of the nodes n1 to n${nodes.length}, each once, such as n1,n2 or n1/n2, but is "${text}".`,
+  );
+}
+
+/** Parses links such as `n1-n2,n2-n3`. */
+function parseLinks(text: string, nodes: readonly string[]): Topology {
+  const items = listFormat.parse(text.toLowerCase());
+  if (items === undefined) throw new UsageError(`--links must be ${listFormat.expected}, but is "${text}".`);
+  const links = items.map((item) => {
+    const link = /^(\w+)\s*-\s*(\w+)$/.exec(item)?.slice(1);
+    if (link === undefined) {
+      throw new UsageError(
+        `--links must be pairs of nodes with commas between them, such as n1-n2,n2-n3, but has "${item}".`,
+      );
+    }
+    const unknown = link.find((node) => !nodes.includes(node));
+    if (unknown !== undefined) {
+      throw new UsageError(
+        `--links names ${unknown}, but the nodes are n1 to n${nodes.length}. See --nodes.`,
+      );
+    }
+    if (link[0] === link[1]) {
+      throw new UsageError(`--links has ${item}, but a link needs two different nodes.`);
+    }
+    return link.sort();
+  });
+  if (new Set(links.map(String)).size < (nodes.length * (nodes.length - 1)) / 2) return { nodes, links };
+  throw new UsageError(
+    "--links lists the links that keep working, and it has all of them. Omit the links to cut.",
+  );
 }
 
 /** Rejects a schedule for a custom state machine, because the file does not contain that machine's code. */

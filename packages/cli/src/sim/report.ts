@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import type * as Sim from "@quorate/sim/internal";
-import type { ReplayOptions, Schedule, SimulationOptions, StoryLine } from "@quorate/sim/internal";
+import type { ReplayOptions, Schedule, SimulationOptions } from "@quorate/sim/internal";
 import { showStatus } from "../terminal.ts";
 import { textTable } from "../textTable.ts";
 import type { SimOptions } from "./options.ts";
@@ -51,7 +51,10 @@ export function failureLines(
 }
 
 /** Formats a story as a table, with a column for the clients of each node that has any, and one for the others. */
-export function storyLines(story: readonly StoryLine[]): readonly string[] {
+export function storyLines({
+  story,
+  virtualMs,
+}: Pick<SeedOutcome, "story" | "virtualMs">): readonly string[] {
   const clients = [...new Set(story.flatMap(({ calls }) => Object.keys(calls)))].sort();
   const rows = story.map(({ atMs, calls, text }) => [
     (atMs / 1_000).toFixed(2),
@@ -68,6 +71,9 @@ export function storyLines(story: readonly StoryLine[]): readonly string[] {
       : []),
     ...(story.some(({ text }) => text.includes("acquires"))
       ? ["l1, l2, … are clients that compete for leases. Their releases are omitted."]
+      : []),
+    ...(virtualMs > (story.at(-1)?.atMs ?? 0)
+      ? [`The later phases end at ${(virtualMs / 1_000).toFixed(2)}. The page of --html FILE tells them too.`]
       : []),
   ];
 }
@@ -96,6 +102,8 @@ export class SimTally {
   #seeds = 0;
   #events = 0;
   #violations = 0;
+  #outages = 0;
+  #longestOutageMs = 0;
   readonly #counts: Record<(typeof counted)[number], Counts> = {
     faults: {},
     operations: {},
@@ -116,6 +124,8 @@ export class SimTally {
     this.#seeds += 1;
     this.#events += outcome.events;
     if (outcome.failure !== undefined) this.#violations += 1;
+    if (outcome.outageMs > 0) this.#outages += 1;
+    this.#longestOutageMs = Math.max(this.#longestOutageMs, outcome.outageMs);
     for (const list of counted) {
       for (const name of outcome[list]) this.#counts[list][name] = (this.#counts[list][name] ?? 0) + 1;
     }
@@ -146,10 +156,16 @@ export class SimTally {
   lines(withProbes: boolean = false): readonly string[] {
     const { seeds, events, eventsPerS, violations, invariants, traceHash } = this.summary();
     const verdict = violations === 0 ? "no violation" : "a violation";
+    const outage = `no read or write succeeded for ${seeds === 1 ? "" : "up to "}${this.#longestOutageMs} ms`;
     return [
       ...(withProbes ? [...textTable(["PROBE", "SEEDS"], rowsOf(this.#counts.probes).sort()), ""] : []),
       // One seed has a story instead of counts.
       ...(seeds === 1 ? [`Checked: ${Object.keys(invariants).join(", ")}`] : [...this.#table(), ""]),
+      ...(this.#outages > 0
+        ? [
+            `Outage${seeds === 1 ? "" : ` in ${this.#outages} of ${seeds} seeds`}: ${outage}. Only the later phases require progress.`,
+          ]
+        : []),
       `${seeds} seed${seeds === 1 ? "" : "s"}, ${events} events, ${eventsPerS} events/s: ${verdict}`,
       `trace hash ${traceHash}`,
     ];
@@ -214,8 +230,8 @@ export function listLines(sim: Catalogue, asJson: boolean, withProbes: boolean):
 
 /** Repeats the run with a recorder and writes an HTML timeline. Recording does not affect the run. */
 export async function writeTimeline(run: SimulationOptions | ReplayOptions, file: string): Promise<void> {
-  const { RunRecorder, renderPage, simulate } = await import("@quorate/sim/internal");
-  const recorder = new RunRecorder();
+  const { Recorder, renderPage, simulate } = await import("@quorate/sim/internal");
+  const recorder = new Recorder();
   await simulate({ ...run, recorder });
   writeFileSync(file, renderPage(recorder.recording()));
 }

@@ -1,8 +1,8 @@
 import type {
+  Narrator,
   ReplayOptions,
   RunSummary,
   SimulationOptions,
-  StoryLine,
   Violation,
 } from "@quorate/sim/internal";
 
@@ -14,8 +14,10 @@ export interface SeedOutcome extends RunSummary {
   readonly events: number;
   readonly traceHash: string;
   readonly probes: readonly string[];
-  /** Empty unless it was requested. */
-  readonly story: readonly StoryLine[];
+  readonly virtualMs: number;
+  /** The story of the safety phase. */
+  readonly story: Narrator["lines"];
+  readonly outageMs: number;
   /** The first violation, with the data that is needed to reproduce it. */
   readonly failure: SeedFailure | undefined;
 }
@@ -27,9 +29,12 @@ export interface SeedFailure {
   readonly lastLines: readonly string[];
 }
 
-export async function runSeed(task: SeedTask, withStory: boolean = false): Promise<SeedOutcome> {
-  const { simulate, simulateWithStory, summarize, writeSchedule } = await import("@quorate/sim/internal");
-  const result = withStory ? await simulateWithStory(task) : { ...(await simulate(task)), story: [] };
+export async function runSeed(task: SeedTask): Promise<SeedOutcome> {
+  const { Recorder, simulate, summarize, writeSchedule } = await import("@quorate/sim/internal");
+  // Only the story is needed, and the limit does not apply to it.
+  const recorder = new Recorder({ messages: false, maxEvents: 1_000 });
+  const result = await simulate({ ...task, recorder });
+  const { lines, outageMs } = recorder.narrator as Narrator;
   const violation = result.violations[0];
   return {
     seed: result.seed,
@@ -37,7 +42,9 @@ export async function runSeed(task: SeedTask, withStory: boolean = false): Promi
     traceHash: result.traceHash,
     probes: [...result.probes.keys()],
     ...summarize(result),
-    story: result.story,
+    virtualMs: result.virtualMs,
+    story: lines.slice(0, lines.findIndex(({ kind }) => kind === "phase") + 1),
+    outageMs,
     failure:
       violation === undefined
         ? undefined

@@ -86,7 +86,7 @@ export class SimulatedCluster {
     const [founder, second] = this.hosts;
     if (this.isLost || founder?.autopilot === undefined || second?.autopilot === undefined) return;
     if (second.name in founder.autopilot.peers || !(second.name in second.autopilot.peers)) return;
-    this.world.trace.note("##", `${founder.name} gets the peers of the other nodes`);
+    this.world.trace.announce("fault", `${founder.name} gets the peers of the other nodes`);
     this.checks.history.probe("cluster grown from one node");
     founder.autopilot = second.autopilot;
     if (!founder.isUp) return;

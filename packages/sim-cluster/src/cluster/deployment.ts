@@ -44,7 +44,7 @@ function watchRefusals(cluster: SimulatedCluster): void {
   if (!cluster.hosts.some((host) => isUnlisted(host) && host.isJoining)) return;
   // The node that started alone is restarted by `grow` instead.
   if (cluster.hosts.some((host) => !isUnlisted(host) && !(host.name in cluster.peersOf(leader)))) return;
-  cluster.world.trace.note("##", `${leader.name} is restarted with bootstrap: false`);
+  cluster.world.trace.announce("fault", `${leader.name} is restarted with bootstrap: false`);
   leader.mayBootstrap = false;
   cluster.crash(leader, false);
   cluster.start(leader);

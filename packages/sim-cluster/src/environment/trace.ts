@@ -4,8 +4,14 @@
  */
 
 import { escapeControls, isError } from "@quorate/base";
-import type { Event, PeerMessage, RaftState } from "@quorate/raft";
-import type { IntervalKind, OperationKind, Outcome, RecordedFault } from "../viewer/browser/recording.ts";
+import type { Event, MemberId, PeerMessage, RaftState } from "@quorate/raft";
+import type {
+  IntervalKind,
+  OperationKind,
+  Outcome,
+  RecordedFault,
+  RecordedLine,
+} from "../viewer/browser/recording.ts";
 import { hashBytes, hashName, hashNumber, hashText } from "./hash.ts";
 import type { Scheduler } from "./scheduler.ts";
 
@@ -58,8 +64,14 @@ export class Trace {
   }
 
   /** Adds a line to the story of the run, which is not part of the trace. */
-  tell(text: string): void {
-    this.observer?.told?.(text);
+  tell(text: string, kind: RecordedLine["kind"] = "client"): void {
+    this.observer?.told(kind, text);
+  }
+
+  /** Adds what the simulator itself does to both the trace and the story. */
+  announce(kind: "fault" | "phase", text: string): void {
+    this.note("##", text);
+    this.tell(text, kind);
   }
 
   #keep(atMs: number, who: string, what: string | TraceLine): void {
@@ -106,8 +118,7 @@ export interface RunObserver {
    * undefined.
    */
   stepped(node: string, state: RaftState, event?: Event): void;
-  /** `from` and `to` are node ids or member ids. */
-  sent(from: string, to: string, message: PeerMessage): void;
+  sent(from: MemberId, to: MemberId, message: PeerMessage): void;
   /**
    * Records the start of an interval, such as a fault. If the interval concerns a network path, `node` is the source
    * and `other` is the destination. Paths to and from clients are not recorded.
@@ -115,7 +126,7 @@ export interface RunObserver {
   began(kind: IntervalKind, node: string, other?: string): void;
   ended(kind: IntervalKind, node: string, other?: string): void;
   faulted(fault: Omit<RecordedFault, "atMs">): void;
-  told?(text: string): void;
+  told(kind: RecordedLine["kind"], text: string): void;
   /** Records the start of an operation. Call the returned function once with the outcome. */
   operated(client: string, kind: OperationKind, detail: string): (outcome: Outcome) => void;
 }

@@ -350,10 +350,13 @@ export const replacementKinds: Readonly<Record<ReplacementKind, string>> = {
   wipeCluster: "all nodes lose their disks and bootstrap an empty cluster",
 };
 
-/** Describes a fault for the trace and the viewer. */
-export function describeFault(fault: Fault): string {
-  if (!Number.isFinite(fault.forMs)) return summarize(fault);
-  return `${summarize(fault)} ${fault.kind === "clockBump" ? "by" : "for"} ${fault.forMs} ms`;
+type Nodes = readonly { readonly name: string }[];
+
+/** Describes a fault for the trace and the viewer. See `describePartition` for `nodes`. */
+export function describeFault(fault: Fault, nodes?: Nodes): string {
+  const summary = summarize(fault, nodes);
+  if (!Number.isFinite(fault.forMs)) return summary;
+  return `${summary} ${fault.kind === "clockBump" ? "by" : "for"} ${fault.forMs} ms`;
 }
 
 /** Returns a short label for the viewer's timeline, such as `crash n1`. */
@@ -363,10 +366,10 @@ export function faultLabel(fault: Fault): string {
   return "node" in fault ? `${fault.kind} ${fault.node}` : fault.kind;
 }
 
-function summarize(fault: Fault): string {
+function summarize(fault: Fault, nodes: Nodes | undefined): string {
   switch (fault.kind) {
     case "partition":
-      return `partition ${describePartition(fault)}`;
+      return `partition ${describePartition(fault, nodes)}`;
     case "lossyPath":
       return `${fault.from}→${fault.to} loses ${Math.round(fault.loss * 100)} %`;
     case "slowLink":
@@ -424,29 +427,35 @@ function summarize(fault: Fault): string {
   }
 }
 
-/** Describes the cut paths, such as `n1 n2 | n3`. */
-export function describePartition(fault: FaultOf<"partition">): string {
+/**
+ * Describes the cut paths. `n1 n2 | n3` is a full split, in which no node reaches both sides. Without `nodes`, the
+ * cluster may have nodes that no cut names, so only the shape shows a full split.
+ */
+export function describePartition(fault: FaultOf<"partition">, nodes?: Nodes): string {
   if ("groups" in fault) return fault.groups.map((group) => group.join(" ")).join(" | ");
   const { cuts, shape } = fault;
-  const hosts = [...new Set(cuts.flat())].sort();
+  const hosts = [...new Set([...cuts.flat(), ...(nodes ?? []).map(({ name }) => name)])].sort();
   const isCut = (from: string, to: string): boolean => cuts.some((cut) => cut[0] === from && cut[1] === to);
   const [first] = cuts;
   if (first === undefined) return "that cuts no path";
   const senders = hosts.filter((host) => isCut(host, first[1]));
   const receivers = hosts.filter((host) => isCut(first[0], host));
-  const paths = senders.flatMap((from) => receivers.map((to): Path => [from, to]));
-  const isBridged = shape === "bridge" || shape === "chain";
-  if (paths.every(([from, to]) => isCut(from, to))) {
-    if (cuts.length === paths.length) return `one way from ${senders.join(" ")} to ${receivers.join(" ")}`;
-    if (cuts.length === 2 * paths.length && paths.every(([from, to]) => isCut(to, from))) {
-      return `${senders.join(" ")} | ${receivers.join(" ")}${isBridged ? " (others reach both)" : ""}`;
-    }
+  const isBlock = senders.every((from) => receivers.every((to) => isCut(from, to)));
+  const blocks = isBlock ? cuts.length / (senders.length * receivers.length) : 0;
+  if (blocks === 1) return `one way from ${senders.join(" ")} to ${receivers.join(" ")}`;
+  if (!cuts.every(([from, to]) => isCut(to, from))) {
+    return cuts.map(([from, to]) => `${from}↛${to}`).join(" ");
   }
-  if (shape !== "ring" && shape !== "chain") return cuts.map(([from, to]) => `${from}↛${to}`).join(" ");
-  const links = hosts.flatMap((from) =>
-    hosts.filter((to) => from < to && !isCut(from, to)).map((to) => `${from}-${to}`),
-  );
-  return `that leaves the ${shape} ${links.join(" ")}`;
+  const isEveryNode = nodes
+    ? senders.length + receivers.length === hosts.length
+    : shape === "halves" || shape === "isolated";
+  if (blocks === 2 && isEveryNode) return `${senders.join(" ")} | ${receivers.join(" ")}`;
+  const links = (areCut: boolean): string[] =>
+    hosts.flatMap((from) =>
+      hosts.filter((to) => from < to && isCut(from, to) === areCut).map((to) => `${from}-${to}`),
+    );
+  if (nodes === undefined || links(true).length < links(false).length) return `that cuts only ${links(true)}`;
+  return `that leaves only ${links(false).join() || "the links of clients"}`;
 }
 
 function summarizeOperation(fault: DeploymentFault | TransferFault | MembershipFault): string {

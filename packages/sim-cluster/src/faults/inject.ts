@@ -58,7 +58,7 @@ export const networkInjectors: Injectors<NetworkFault["kind"]> = {
     }
     context.later(fault.forMs, () => {
       world.trace.note("##", "the partition heals");
-      world.trace.tell(`partition ${describePartition(fault)} heals`);
+      world.trace.tell(`partition ${describePartition(fault, hosts)} heals`, "fault");
     });
   },
 

@@ -93,7 +93,7 @@ export class Nemesis {
     const { checks, world } = cluster;
     this.injected.push({ atMs: world.scheduler.nowMs, fault });
     this.#unhealed.add(fault);
-    world.trace.fault(faultLabel(fault), describeFault(fault));
+    world.trace.fault(faultLabel(fault), describeFault(fault, cluster.hosts));
     checks.history.probe(`fault ${fault.kind}`);
     const isActive = (): boolean => !this.isOver && this.#unhealed.has(fault);
     const later = (delayMs: number, run: () => void): void => {

@@ -1,13 +1,15 @@
+import type { Path } from "../faults/fault.ts";
 import { healthyProfile } from "../faults/profile.ts";
 import type { ClientOperation, ScheduledOperation } from "../workloads/operation.ts";
 import { type Schedule, scheduleVersion } from "./schedule.ts";
 
-export interface ScriptedPartition {
+export type Topology =
   /** At least two groups, which together contain every node. */
-  readonly sides: readonly (readonly string[])[];
-  readonly atMs: number;
-  readonly healMs: number;
-}
+  | { readonly sides: readonly (readonly string[])[] }
+  /** Only these links between the nodes work, in both directions. */
+  | { readonly nodes: readonly string[]; readonly links: readonly (readonly string[])[] };
+
+export type ScriptedPartition = Topology & { readonly atMs: number; readonly healMs: number };
 
 /** The cluster has formed by then. */
 const firstCallMs = 1_000;
@@ -18,19 +20,11 @@ const leaseTtlMs = 1_400;
 
 /**
  * Returns a schedule whose only fault is `partition`. The client of each node writes and reads at a steady rate. The
- * client `l1` on the smallest side acquires a lease, for which `l2` on the largest side then waits.
+ * client `l1` acquires a lease, for which `l2` then waits.
  */
-export function partitionSchedule(
-  seed: number,
-  { sides, atMs, healMs }: ScriptedPartition,
-  durationMs: number,
-): Schedule {
-  const nodes = sides.flat().sort();
-  const bySize = sides.toSorted((one, other) => one.length - other.length);
-  const groups = sides.map((side) => [
-    ...side,
-    ...(side === bySize[0] ? ["l1"] : side === bySize.at(-1) ? ["l2"] : []),
-  ]);
+export function partitionSchedule(seed: number, partition: ScriptedPartition, durationMs: number): Schedule {
+  const { atMs, healMs } = partition;
+  const nodes = "sides" in partition ? partition.sides.flat().sort() : partition.nodes;
   const lease = { names: ["x"], timeoutMs: durationMs, holdMs: durationMs, ttlMs: leaseTtlMs };
   const acquire = (client: number): ClientOperation => ({
     kind: "acquire",
@@ -56,7 +50,20 @@ export function partitionSchedule(
     layer: "store",
     profile: { ...healthyProfile, leaseClients: 2, noSnapshotShare: 1 },
     durationMs,
-    faults: [{ atMs, fault: { kind: "partition", groups, forMs: healMs - atMs } }],
+    faults: [{ atMs, fault: { kind: "partition", ...pathsOf(partition), forMs: healMs - atMs } }],
     operations,
   };
+}
+
+/** `l1` is on the smallest side, and `l2` on the largest. With links, both reach every node. */
+function pathsOf(topology: Topology): { readonly groups: string[][] } | { readonly cuts: Path[] } {
+  if ("links" in topology) {
+    const { nodes, links } = topology;
+    const paths = nodes.flatMap((from) => nodes.filter((to) => to !== from).map((to): Path => [from, to]));
+    return { cuts: paths.filter((path) => !links.some((link) => path.every((node) => link.includes(node)))) };
+  }
+  const bySize = topology.sides.toSorted((one, other) => one.length - other.length);
+  const clientsOf = (side: unknown): string[] =>
+    side === bySize[0] ? ["l1"] : side === bySize.at(-1) ? ["l2"] : [];
+  return { groups: topology.sides.map((side) => [...side, ...clientsOf(side)]) };
 }

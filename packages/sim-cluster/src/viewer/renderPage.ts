@@ -97,7 +97,7 @@ export function bodyOf(recording: RunRecording): string {
 ${toolsOf(recording, hasSteps)}
 <main id="stage"><canvas id="timeline" tabindex="0" role="img" aria-label="The nodes over time, with the messages between them. The state at the cursor is in the table beside this timeline."></canvas></main>
 <aside>
-${recording.story?.length ? '<section id="story"><h2>Story</h2></section>' : ""}
+<section id="story"${recording.story?.length ? "" : ' class="cluster"'}><h2>Story</h2></section>
 <section aria-live="polite"${recording.nodes.length === 0 ? " hidden" : ""}><h2>State at <span id="cursor-time"></span></h2>
 <table><thead><tr><th></th><th>role</th><th>term</th><th>vote</th><th>commit</th><th>applied</th><th>last</th></tr></thead>
 <tbody id="state"></tbody></table></section>

@@ -25,7 +25,7 @@ export const style = `
 * { box-sizing: border-box; }
 html, body { height: 100%; margin: 0; }
 body {
-  display: grid; grid-template: auto auto 1fr auto / 1fr 350px; background: var(--ground); color: var(--text);
+  display: grid; grid-template: auto auto 1fr auto / 1fr 38%; background: var(--ground); color: var(--text);
   font: 14px/1.45 var(--font); font-variant-numeric: tabular-nums;
 }
 header { grid-column: 1 / -1; display: flex; flex-wrap: wrap; align-items: baseline; gap: 4px 18px; padding: 16px 20px 8px; }
@@ -63,7 +63,10 @@ h3 { font-size: 15px; font-weight: 600; margin: 0 0 6px; overflow-wrap: anywhere
 #story i { font-style: normal; font-weight: 600; }
 #story small { font-size: 11px; font-weight: 400; color: var(--quiet); white-space: nowrap; }
 #story span { text-align: left; overflow-wrap: anywhere; }
-#story .fault span { font-weight: 650; }
+#story.cluster { max-height: 36vh; overflow: auto; }
+#story .phase { border-top-color: var(--quiet); border-radius: 0; }
+#story .client span { color: var(--lease); }
+#story .fault span, #story .phase span { font-weight: 650; }
 #story .failed span, #story .unknown span { color: var(--failed); }
 table { width: 100%; border-collapse: collapse; font-size: 13px; }
 thead th { font-size: 11px; font-weight: 500; color: var(--quiet); padding-bottom: 4px; }
@@ -95,7 +98,6 @@ footer { grid-column: 1 / -1; padding: 10px 20px 14px; border-top: 1px solid var
   border-radius: 8px; font-size: 12.5px; background: var(--text); color: var(--ground); box-shadow: 0 4px 18px #0003; }
 #tip::first-line { font-weight: 600; }
 .notice { grid-column: 1 / -1; margin: 0; padding: 6px 20px; font-size: 13px; background: var(--side-2); }
-@media (min-width: 901px) { body:has(#story) { grid-template-columns: 1fr 38%; } }
 @media (max-width: 900px) {
   body { grid-template: auto auto minmax(420px, 60vh) auto auto / 1fr; height: auto; }
   aside { grid-row: 5; border-left: 0; border-top: 1px solid var(--line); }

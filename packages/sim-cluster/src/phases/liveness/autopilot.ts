@@ -77,7 +77,10 @@ async function checkScaleDown(
     .filter((host) => !isExcused(simulation, "pinned role", host))
     .slice(0, spares.length);
   const gapMs = random.pick([0, 20, 500]);
-  world.trace.note("##", `${stopped.map(({ name }) => name).join(", ")} are scaled down ${gapMs} ms apart`);
+  world.trace.announce(
+    "fault",
+    `${stopped.map(({ name }) => name).join(", ")} are scaled down ${gapMs} ms apart`,
+  );
   history.probe("scale-down with spares");
   for (const host of stopped) {
     cluster.stop(host, false);
@@ -96,7 +99,7 @@ async function checkScaleDown(
 async function checkHungDisk(simulation: Simulation, all: HealthySet, voter: SimulatedHost): Promise<void> {
   const { history, world } = simulation;
   const invariant = "hung disk";
-  world.trace.note("##", `the disk of ${voter.name} hangs for good`);
+  world.trace.announce("fault", `the disk of ${voter.name} hangs for good`);
   history.probe("hung disk with a spare");
   setHanging(voter.diskProfile, true);
   // A hung disk shows only when there is something to store.

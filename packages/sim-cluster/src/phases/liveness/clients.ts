@@ -47,7 +47,7 @@ export async function checkSickNode(simulation: Simulation, random: Deterministi
   const healthy = { hosts: all.hosts.filter((host) => host !== sick), outside: [sick] };
   workload.watchThrough?.(sick);
   if (!(await new Deadline(simulation, all).waitFor(() => pendingWatches(simulation)))) return;
-  world.trace.note("##", `the disk of ${sick.name} hangs for good`);
+  world.trace.announce("fault", `the disk of ${sick.name} hangs for good`);
   setHanging(sick.diskProfile, true);
   // The node goes on applying entries until the leader's window is full.
   const writers = { invariant, hosts: [random.pick(members.filter((host) => host !== sick))] } as const;

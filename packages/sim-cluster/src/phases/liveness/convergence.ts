@@ -16,7 +16,7 @@ import { intactHosts, type Pending } from "./pending.ts";
 export function healAll({ nemesis, world }: Simulation): void {
   nemesis.end();
   world.paths.link = healthyLink;
-  world.trace.note("##", "everything is healed");
+  world.trace.announce("phase", "convergence phase: everything is healed");
 }
 
 export async function checkConvergence(simulation: Simulation): Promise<boolean> {

@@ -101,6 +101,7 @@ async function checkShortTerms(
     if (holder.hasExpired(name)) return;
     const leader = cluster.leader();
     if (leader === undefined) continue;
+    cluster.world.trace.tell(`the run replaces ${leader.name}: a lease must expire across terms`, "fault");
     const others = hosts.filter((host) => host !== leader);
     if (hosts.includes(leader) && canSpare(simulation, healthy, leader) && random.happens(0.5)) {
       cluster.crash(leader, false);

@@ -75,7 +75,7 @@ export function healSet(simulation: Simulation, healthy: HealthySet): void {
   nemesis.freeze(healthy.hosts);
   world.paths.link = healthyLink;
   const { outside } = healthy;
-  world.trace.note("##", `the healthy set ${namesOf(healthy)} is healed; other faults remain`);
+  world.trace.announce("phase", `liveness phase: the run heals ${namesOf(healthy)}; other faults remain`);
   probeOutside(simulation, healthy);
   if (outside.length === 0) simulation.history.probe("all nodes healthy");
 }

@@ -21,7 +21,7 @@ const faultsLastMs = 8_000;
 export async function checkLoss(simulation: Simulation): Promise<void> {
   const { cluster, history, workload, world } = simulation;
   history.probe("cluster lost");
-  world.trace.note("##", "the cluster may be lost, so its clients are paused");
+  world.trace.announce("fault", "the cluster may be lost, so its clients are paused");
   // The oracles describe only the first cluster. `checkReplacements` covers clients that outlive their cluster.
   for (const process of world.processes) {
     if (!cluster.hosts.some((host) => host.process === process)) process.pause();

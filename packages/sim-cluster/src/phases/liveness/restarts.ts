@@ -32,7 +32,7 @@ export async function restartAll(
   const { cluster, history, world } = simulation;
   const hosts = intactHosts(simulation, healthy.hosts);
   history.probe("healthy set restarted");
-  world.trace.note("##", "all healthy nodes are killed and restarted");
+  world.trace.announce("fault", "all healthy nodes are killed and restarted");
   for (const host of hosts) cluster.crash(host, isSilent);
   for (const host of hosts) cluster.start(host);
   return (await checkSettled(simulation, healthy)) && checkService(simulation, healthy);
@@ -56,6 +56,7 @@ export async function restartOne(
   const follower = random.pick(missed(simulation, healthy));
   const others = hosts.filter((host) => host !== follower);
   history.probe("healthy follower restarted");
+  simulation.world.trace.tell(`${follower.name} is killed, and must catch up after a restart`, "fault");
   cluster.crash(follower, isSilent);
   if (!(await checkService(simulation, healthy, { each: writesMissed, hosts: others.slice(0, 1) }))) {
     return false;

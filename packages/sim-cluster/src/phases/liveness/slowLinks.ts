@@ -35,7 +35,7 @@ export async function checkSlowLinks(simulation: Simulation): Promise<void> {
   const { kv } = client;
   const leaders = history.leaders.size;
   let problem: string | undefined = `a put and a get took more than ${withinMs} ms`;
-  world.trace.note("##", "all links become slow");
+  world.trace.announce("fault", "all links become slow");
   for (const { name } of hosts) world.paths.bandwidths.set(name, bytesPerSecond);
   void client
     .setLimits(defaultStoreLimits)

@@ -55,6 +55,7 @@ export async function checkReplacements({ world, history, profile }: Simulation)
   // Pause the processes from the earlier phases. Pausing adds no events and does not change the recorded state of those
   // processes.
   for (const process of world.processes) process.pause();
+  world.trace.tell("replacement phase: new clusters follow, which only the trace shows", "phase");
   const phase = new ReplacementPhase(world, history);
   await phase.replace("wipeCluster");
   for (const kind of replacements) {

@@ -143,11 +143,12 @@ class Page {
 
   #eventAt(x: number, y: number): RunEvent | undefined {
     const scene = this.#scene();
-    const { events, recording } = this.#index;
-    const fault = recording.faults.findIndex(
-      ({ atMs }) => y < scene.geometry.replicasTop && Math.abs(xOf(scene.scale, atMs) - x) < 6,
+    const { events, marks } = this.#index;
+    const mark = marks.findIndex(
+      ({ atMs, label }) =>
+        label && y < scene.geometry.replicasTop && Math.abs(xOf(scene.scale, atMs) - x) < 6,
     );
-    if (fault >= 0) return events.find((event) => event.kind === "fault" && event.row === fault);
+    if (mark >= 0) return events.find((event) => event.kind === "mark" && event.row === mark);
     const step = stepAt(scene, x, y);
     if (step !== undefined) return events.find((event) => event.kind === "step" && event.row === step);
     const operation = operationAt(scene, x, y);

@@ -1,4 +1,4 @@
-/** Draws the overlays: faults, partitions, violations, the cursor and the time axis. */
+/** Draws the overlays: faults, phases, lease events, partitions, violations, the cursor and the time axis. */
 import { violationName } from "./recording.ts";
 import { type Scene, shortened, withAlpha } from "./scene.ts";
 import { formatMs, formatTick, ticksOf, xOf } from "./timeScale.ts";
@@ -18,24 +18,24 @@ export function drawFaults(scene: Scene): void {
     context.fillStyle = palette.text;
     labels.addFitting([`partition  ${label}`, label, "partition"], x + 14, middle + 0.5, width - 20);
   }
-  drawFaultLabels(scene);
+  drawMarks(scene);
 }
 
 /**
- * Marks each fault, and puts its label in the first row that has room. There are three rows. If no row has room, the
+ * Draws each mark, and puts its label in the first row that has room. There are three rows. If no row has room, the
  * label is omitted until the user zooms in.
  */
-function drawFaultLabels({ context, labels, index, geometry, palette, scale }: Scene): void {
+function drawMarks({ context, labels, index, geometry, palette, scale }: Scene): void {
   const rowEnds = [0, 0, 0];
   const backgrounds = new Path2D();
   context.font = `11px ${palette.font}`;
-  for (const { atMs, label } of index.recording.faults) {
+  for (const { atMs, kind, label } of index.marks.toSorted((one, other) => one.atMs - other.atMs)) {
     const x = xOf(scale, atMs);
-    if (x < geometry.gutter || x > geometry.width) continue;
+    if (label === undefined || x < geometry.gutter || x > geometry.width) continue;
     const row = rowEnds.findIndex((end) => end <= x);
     const top = row < 0 ? geometry.replicasTop - 5 : geometry.faultsTop + 25 + row * 14;
-    context.fillStyle = palette.impairment;
-    context.fillRect(x - 0.5, top, 1, geometry.replicasTop - top);
+    context.fillStyle = kind === "fault" ? palette.impairment : palette.quiet;
+    context.fillRect(x - 0.5, top, 1, (kind === "phase" ? geometry.axisTop : geometry.replicasTop) - top);
     if (row < 0) continue;
     context.fillStyle = palette.text;
     labels.add(label, x + 4, top + 6);
@@ -43,7 +43,7 @@ function drawFaultLabels({ context, labels, index, geometry, palette, scale }: S
     backgrounds.rect(x + 2, top, width + 4, 12);
     rowEnds[row] = x + width + 10;
   }
-  // The marks of other faults pass behind a label.
+  // Other marks pass behind a label.
   context.fillStyle = palette.ground;
   context.fill(backgrounds);
 }

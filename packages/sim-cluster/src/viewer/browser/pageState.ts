@@ -163,7 +163,7 @@ export class PageState {
 
 const transitionKinds: ReadonlySet<RunEvent["kind"]> = new Set([
   "state",
-  "fault",
+  "mark",
   "violation",
   "began",
   "ended",

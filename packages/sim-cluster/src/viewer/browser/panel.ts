@@ -90,8 +90,8 @@ export function eventDetails(index: RunIndex, { kind, row, atMs }: RunEvent): Ev
       return intervalDetails(index, row);
     case "step":
       return stepDetails(index.recording.steps?.[row] as RecordedStep);
-    case "fault":
-      return { title: "Fault", fields: [["details", index.recording.faults[row]?.message ?? ""], at(atMs)] };
+    case "mark":
+      return { title: index.marks[row]?.text ?? "", fields: [at(atMs)] };
     case "violation": {
       const violation = index.recording.violations[row];
       return {

@@ -79,6 +79,13 @@ export interface RecordedFault {
   readonly isEnd?: true;
 }
 
+/** A line of the story of the cluster. */
+export interface RecordedLine {
+  readonly atMs: number;
+  readonly kind: "fault" | "phase" | "raft" | "client";
+  readonly text: string;
+}
+
 /** Something that a process of the application did, or that happened to it. */
 export interface RecordedStep {
   /** The name of the process. A process with an embedded node has the name of that node. */
@@ -125,6 +132,8 @@ export interface RunRecording {
   readonly steps?: readonly RecordedStep[];
   /** The steps that explain a failure, as indexes into `steps`, in the order and with the times of their effects. */
   readonly story?: readonly { readonly row: number; readonly atMs: number }[];
+  /** The story of the cluster, such as its elections, refused votes and overwritten entries, ordered by time. */
+  readonly lines: readonly RecordedLine[];
   readonly faults: readonly RecordedFault[];
   readonly violations: readonly RecordedViolation[];
   /** Set if the run exceeded the size limit. Events before this time were dropped. */

@@ -5,6 +5,7 @@ import {
   type MessageColumn,
   messageKinds,
   type OperationColumn,
+  type RecordedLine,
   type RecordedStep,
   type RunRecording,
   roles,
@@ -27,7 +28,7 @@ export interface RunEvent {
     | "began"
     | "ended"
     | "step"
-    | "fault"
+    | "mark"
     | "violation";
   readonly row: number;
 }
@@ -49,6 +50,11 @@ export interface Partition {
    */
   readonly sides: readonly number[];
   readonly touched: readonly boolean[];
+}
+
+/** A line of the story, or a fault that has none. The timeline shows it if it has a label. */
+export interface Mark extends RecordedLine {
+  readonly label: string | undefined;
 }
 
 /** A fault that degrades a node without stopping it. */
@@ -78,6 +84,8 @@ export class RunIndex {
   /** Each node's impairments, ordered by start time. */
   readonly impairments: readonly (readonly Impairment[])[];
   readonly partitions: readonly Partition[];
+  /** Starts with the `lines` of the recording. */
+  readonly marks: readonly Mark[];
   readonly replicas: readonly ReplicaLane[];
   /** The steps that explain the failure, each with the time of its effect. */
   readonly story: readonly (PlacedStep & { readonly atMs: number })[];
@@ -101,6 +109,7 @@ export class RunIndex {
     this.pauses = recording.nodes.map((_, node) => spansOf(recording, "paused", node));
     this.impairments = recording.nodes.map((_, node) => impairmentsOf(recording, node));
     this.partitions = partitionsOf(recording);
+    this.marks = marksOf(recording);
     this.replicas = replicasOf(recording);
     this.story = (recording.story ?? []).map(({ atMs, row }) => ({ ...placed(recording, row), atMs }));
     const lines = linesOf(recording);
@@ -110,7 +119,7 @@ export class RunIndex {
     this.longestFlightMs = flights[flights.length - 1] ?? 0;
     this.usualFlightMs = flights[flights.length >> 1] ?? 1;
     this.isTransition = transitionsOf(recording.states, rowsOf);
-    this.events = eventsOf(recording, this.isTransition);
+    this.events = eventsOf(this);
   }
 
   /** Returns the node's state row at `ms`, or undefined if the node is down or has no state yet. */
@@ -213,6 +222,22 @@ function impairmentsOf(recording: RunRecording, node: number): Impairment[] {
     }),
   );
   return impairments.sort((one, another) => one.startMs - another.startMs);
+}
+
+function marksOf({ faults, lines }: RunRecording): Mark[] {
+  const untold = new Map(faults.map((fault) => [`${fault.atMs} ${fault.message}`, fault]));
+  const marks = lines.map((line) => {
+    const key = `${line.atMs} ${line.text}`;
+    // The lanes already show elections, crashes and healings.
+    const isInLanes = line.kind === "raft" || / heals$| is down/.test(line.text);
+    const label = untold.get(key)?.label ?? (isInLanes ? undefined : line.text.split(/:| with /)[0]);
+    untold.delete(key);
+    return { ...line, label };
+  });
+  for (const { atMs, label, message } of untold.values()) {
+    marks.push({ atMs, kind: "fault", text: message, label });
+  }
+  return marks;
 }
 
 function partitionsOf({ intervals, endMs, nodes }: RunRecording): Partition[] {
@@ -346,7 +371,7 @@ function transitionsOf(states: Table<StateColumn>, rowsOf: readonly (readonly nu
 
 /** The order of simultaneous events: causes come before their effects. */
 const causes: readonly RunEvent["kind"][] = [
-  "fault",
+  "mark",
   "began",
   "ended",
   "called",
@@ -358,8 +383,8 @@ const causes: readonly RunEvent["kind"][] = [
   "violation",
 ];
 
-function eventsOf(recording: RunRecording, isTransition: readonly boolean[]): RunEvent[] {
-  const { states, messages, operations, intervals, faults, violations } = recording;
+function eventsOf({ recording, isTransition, marks }: RunIndex): RunEvent[] {
+  const { states, messages, operations, intervals, violations } = recording;
   const events: RunEvent[] = [];
   const add = (kind: RunEvent["kind"], atMs: number | undefined, row: number): void => {
     if (atMs !== undefined && atMs >= 0) events.push({ atMs, kind, row });
@@ -375,15 +400,23 @@ function eventsOf(recording: RunRecording, isTransition: readonly boolean[]): Ru
     add("called", atMs, row);
     add("returned", operations.endMs[row], row);
   });
+  // One fault can begin or end many intervals at once, but it is one step.
+  const steppedMs = new Set(
+    marks.filter(({ kind }) => kind === "fault" || kind === "phase").map(({ atMs }) => atMs),
+  );
+  const addOnce = (kind: "began" | "ended", atMs: number, row: number): void => {
+    if (!steppedMs.has(atMs)) add(kind, atMs, row);
+    steppedMs.add(atMs);
+  };
   intervals.startMs.forEach((atMs, row) => {
-    add("began", atMs, row);
-    add("ended", intervals.endMs[row], row);
+    addOnce("began", atMs, row);
+    addOnce("ended", intervals.endMs[row] as number, row);
   });
   recording.steps?.forEach(({ process, startMs }, row) => {
     if (process !== "") add("step", startMs, row);
   });
-  faults.forEach(({ atMs }, row) => {
-    add("fault", atMs, row);
+  marks.forEach(({ atMs }, row) => {
+    add("mark", atMs, row);
   });
   violations.forEach(({ atMs }, row) => {
     add("violation", atMs, row);

@@ -1,15 +1,20 @@
-/** Shows the story of a failure: a list beside the timeline, and the collapsed time between its steps. */
+/** Shows a story: a list beside the timeline, and the collapsed time between the steps of a failure. */
 import type { PageState } from "./pageState.ts";
 import { createElement, element } from "./panel.ts";
 import { type Scene, withAlpha } from "./scene.ts";
 import { formatTick, xOf } from "./timeScale.ts";
 
+/** Lists the steps that explain the failure of an application, or else the story of the cluster. */
 export function listStory(state: PageState): void {
-  for (const [at, { atMs, kind, outcome, process, row, site, text }] of state.index.story.entries()) {
+  const { events, recording, story } = state.index;
+  const eventKind = story.length > 0 ? "step" : "mark";
+  const blank = { outcome: undefined, process: "", site: "" };
+  const items = story.length > 0 ? story : recording.lines.map((line, row) => ({ ...line, ...blank, row }));
+  for (const [at, { atMs, kind, outcome, process, row, site, text }] of items.entries()) {
     const button = createElement("button", "", outcome ?? kind);
     const what = createElement("span", `${text} `);
     what.append(createElement("small", site));
-    button.dataset.row = String(row);
+    button.dataset.event = `${eventKind} ${row}`;
     button.append(
       createElement("i", String(at + 1)),
       createElement("small", (atMs / 1_000).toFixed(3)),
@@ -19,7 +24,7 @@ export function listStory(state: PageState): void {
     button.addEventListener("click", () =>
       state.goTo(
         atMs,
-        state.index.events.find((event) => event.kind === "step" && event.row === row),
+        events.find((event) => event.kind === eventKind && event.row === row),
       ),
     );
     element("story").append(button);
@@ -28,7 +33,9 @@ export function listStory(state: PageState): void {
 
 export function markStory({ selected }: Scene): void {
   for (const button of document.querySelectorAll<HTMLElement>("#story button")) {
-    button.ariaCurrent = String(selected?.kind === "step" && button.dataset.row === String(selected.row));
+    const isCurrent = button.dataset.event === `${selected?.kind} ${selected?.row}`;
+    if (isCurrent && button.ariaCurrent !== "true") button.scrollIntoView({ block: "nearest" });
+    button.ariaCurrent = String(isCurrent);
   }
 }
 
