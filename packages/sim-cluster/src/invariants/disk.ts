@@ -5,7 +5,13 @@
  * exactly the durable state, with or without the write that was in flight. It is also a violation if the store reports
  * data loss for an undamaged directory.
  */
-import type { Lifecycle, Persist, RestoredState, SnapshotHeader } from "@quorate/raft";
+import {
+  type Lifecycle,
+  nodeIdOf,
+  type Persist,
+  type RestoredState,
+  type SnapshotHeader,
+} from "@quorate/raft";
 import { checkVote } from "./elections.ts";
 import type { Damage } from "./history.ts";
 import { type ChainLink, type History, lastLink, linkAt, type MemberHistory } from "./history.ts";
@@ -46,13 +52,7 @@ function checkTruncation(history: History, member: MemberHistory, persist: Persi
     );
   }
   const cut = linkAt(member.log, from);
-  const { configuration } = history.configuration ?? {};
-  if (cut !== undefined && configuration !== undefined) {
-    const { index, term } = cut;
-    if (isQuorum(configuration, (id) => history.hasHeld(history.of(id), index, term))) {
-      history.probe("Figure 8: an entry that a quorum held was replaced");
-    }
-  }
+  if (cut !== undefined && persist.entries[0]?.term !== cut.term) overwritten(history, member, cut);
   const committed = history.committed[from - 1];
   if (cut === undefined || cut.hash !== committed?.hash || persist.entries[0]?.term === committed.term) {
     return;
@@ -65,6 +65,19 @@ function checkTruncation(history: History, member: MemberHistory, persist: Persi
     "commit agreement",
     `${member.member} truncates the committed entry at ${from} of term ${cut.term}`,
   );
+}
+
+/** Records that `member` replaces the entries from `first` to the end of its log. */
+function overwritten(history: History, member: MemberHistory, first: ChainLink): void {
+  const { index, term } = first;
+  const { configuration } = history.configuration ?? {};
+  const wasOnQuorum =
+    configuration !== undefined &&
+    isQuorum(configuration, (id) => history.hasHeld(history.of(id), index, term));
+  if (wasOnQuorum) history.probe("Figure 8: an entry that a quorum held was replaced");
+  const entry = `entry ${index} of Raft term ${term}${wasOnQuorum ? ", which a majority had stored" : ""}`;
+  const later = member.log.length > index ? `, and ${member.log.length - index} more` : "";
+  history.trace.tell(`${nodeIdOf(member.member)} overwrites ${entry}${later}`, "raft");
 }
 
 export function installStarted(history: History, member: MemberHistory, header: SnapshotHeader): void {
@@ -84,6 +97,8 @@ export function installDurable(history: History, member: MemberHistory): void {
   const isHeld = linkAt(member.log, index)?.term === term;
   const rest = isHeld ? member.log.slice(index) : [];
   const stands = history.committed.slice(0, index);
+  const first = member.log.find((link, at) => at < index && link.hash !== stands[at]?.hash);
+  if (first !== undefined) overwritten(history, member, first);
   for (const link of stands) history.held(member, link);
   member.log = [...stands, ...rest];
 }
