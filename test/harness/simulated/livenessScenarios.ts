@@ -1,6 +1,6 @@
 /** Partial partitions and restarts that have livelocked real clusters. Mutant tests load this file as one module. */
 
-import { healthyCluster, isolate, type Layer, leaderOf, outcomeOf } from "./scenarios.ts";
+import { healthyCluster, isolate, type Layer, leaderOf, operateFor, outcomeOf } from "./scenarios.ts";
 import type { SimulatedHost, Simulation } from "./simulator.ts";
 import * as sim from "./simulator.ts";
 
@@ -20,6 +20,8 @@ const deposedMs = 900;
 const withinMs = 3_000;
 
 type Path = readonly [from: SimulatedHost, to: SimulatedHost];
+
+type FiveHosts = [SimulatedHost, SimulatedHost, SimulatedHost, SimulatedHost, SimulatedHost];
 
 async function startCluster(nodes: number, layer: Layer) {
   const simulation = await healthyCluster({ seed: 3, nodes, layer });
@@ -83,18 +85,26 @@ export async function oneLinkCut(layer: Layer, where: "away" | "at leader"): Pro
 }
 
 /** Three nodes form a full mesh, and two of them each have a leaf node (decentralizedthoughts, 2020). */
-export async function meshWithTails(layer: Layer): Promise<ScenarioResult> {
+export async function meshWithTails(
+  layer: Layer,
+  leaderIs: "leaf" | "inside" = "leaf",
+): Promise<ScenarioResult> {
   const { simulation, leader, others } = await startCluster(5, layer);
-  const [two, three, four, five] = others as [SimulatedHost, SimulatedHost, SimulatedHost, SimulatedHost];
-  // The old leader is a leaf, which forces an election.
+  const hosts = leaderIs === "leaf" ? [leader, ...others] : others.toSpliced(1, 0, leader);
+  const [one, two, three, four, five] = hosts as FiveHosts;
   const pairs: Path[] = [
     [two, three],
     [two, four],
     [three, four],
-    [leader, two],
+    [one, two],
     [five, three],
   ];
-  return cutAndCheck(simulation, onlyBetween(simulation, pairs), [two, three, four]);
+  return cutAndCheck(
+    simulation,
+    onlyBetween(simulation, pairs),
+    [two, three, four],
+    leaderIs === "leaf" ? 0 : deposedMs,
+  );
 }
 
 /** The leader can only send, or only receive. */
@@ -143,6 +153,56 @@ export async function star(layer: Layer): Promise<ScenarioResult & { readonly ce
     deposedMs,
   );
   return { ...scenario, centre };
+}
+
+/** A follower is cut off for ten election timeouts, and returns (Dissertation §9.6). */
+export async function disruptiveServer(layer: Layer): Promise<ScenarioResult> {
+  const { simulation, others } = await startCluster(3, layer);
+  const before = simulation.history.leaders.size;
+  isolate(simulation, (others[0] as SimulatedHost).name);
+  await sim.runFor(simulation, withinMs);
+  simulation.nemesis.heal();
+  await cutAndCheck(simulation, [], simulation.cluster.hosts, deposedMs);
+  return { simulation, elections: () => simulation.history.leaders.size - before };
+}
+
+/**
+ * The leader is cut off, and the others form a star whose centre has missed a write (Omni-Paxos, "constrained
+ * election"). `stuck` describes the cluster ten election timeouts later. Then two leaves get a link.
+ */
+export async function constrainedElection(layer: Layer) {
+  const { simulation, leader, others } = await startCluster(5, layer);
+  const { cluster, history, nemesis, workload } = simulation;
+  const [centre, one, another] = others as [SimulatedHost, SimulatedHost, SimulatedHost];
+  const cut = (paths: readonly Path[]): void =>
+    nemesis.inject({
+      kind: "partition",
+      cuts: paths.map(([from, to]) => [from.name, to.name]),
+      forMs: Infinity,
+    });
+  cut(bothWays(leader, centre));
+  await outcomeOf(simulation, workload.write(leader, 1_000));
+  const pairs = others.map((host): Path => [centre, host]);
+  cut(onlyBetween(simulation, pairs));
+  const before = history.leaders.size;
+  await sim.runFor(simulation, withinMs);
+  const stuck = { leader: cluster.leader(), elections: history.leaders.size - before };
+  nemesis.heal();
+  const cuts = onlyBetween(simulation, [...pairs, [one, another]]);
+  return { ...(await cutAndCheck(simulation, cuts, [centre, one, another])), stuck };
+}
+
+/** The nodes form a chain, with the leader at one end. Returns how the cluster does after ten election timeouts. */
+export async function chainOfFive(layer: Layer) {
+  const { simulation, leader, others } = await startCluster(5, layer);
+  const { history, workload, world } = simulation;
+  const chain = [leader, ...others];
+  const pairs = others.map((host, at): Path => [chain[at] as SimulatedHost, host]);
+  const before = history.leaders.size;
+  for (const [from, to] of onlyBetween(simulation, pairs)) world.network.cut(from.name, to.name);
+  await operateFor(simulation, withinMs, 25);
+  const isWritten = await outcomeOf(simulation, workload.write(leaderOf(simulation), 1_000));
+  return { simulation, elections: history.leaders.size - before, isWritten };
 }
 
 /** The quorum needs a former leader that missed three terms and has uncommitted entries. */

@@ -5,7 +5,10 @@
 
 import { describe, expect, it } from "vitest";
 import {
+  chainOfFive,
+  constrainedElection,
   deafFollower,
+  disruptiveServer,
   halfLeader,
   hungLeaderOutside,
   leasesPassedOn,
@@ -16,14 +19,7 @@ import {
   star,
   undisturbed,
 } from "../../harness/simulated/livenessScenarios.ts";
-import {
-  autopilotCluster,
-  converge,
-  healthyCluster,
-  leaderOf,
-  operateFor,
-  verdict,
-} from "../../harness/simulated/scenarios.ts";
+import { autopilotCluster, converge, leaderOf, verdict } from "../../harness/simulated/scenarios.ts";
 import * as sim from "../../harness/simulated/simulator.ts";
 
 describe("a healthy set of store nodes", () => {
@@ -68,6 +64,12 @@ describe.each(["raft", "store"] as const)("a healthy set among faulty nodes (%s)
     expect(elections()).toBe(1);
   });
 
+  it("keeps a leader inside a mesh of three with two leaf nodes", async () => {
+    const { simulation, elections } = await meshWithTails(layer, "inside");
+    expect(verdict(simulation)).toBe("nothing violated");
+    expect(elections()).toBe(0);
+  });
+
   it.each(["send", "hear"] as const)("replaces a leader that can only %s", async (can) => {
     const { simulation, elections, stepsDown } = await halfLeader(layer, can);
     expect(verdict(simulation)).toBe("nothing violated");
@@ -107,18 +109,23 @@ describe.each(["raft", "store"] as const)("a healthy set among faulty nodes (%s)
   });
 });
 
-describe("a chain of five nodes, in which leadership may be unstable (a documented limit of Raft)", () => {
-  it("stays safe", async () => {
-    const simulation = await healthyCluster({ seed: 4, nodes: 5, layer: "raft" });
-    const names: readonly string[] = simulation.cluster.hosts.map(({ name }) => name);
-    for (const [at, one] of names.entries()) {
-      for (const other of names.slice(at + 2)) {
-        simulation.world.network.cut(one, other);
-        simulation.world.network.cut(other, one);
-      }
-    }
-    await operateFor(simulation, 3_000, 25);
+describe("Raft", () => {
+  it("keeps its leader if a follower that was cut off returns", async () => {
+    const { simulation, elections } = await disruptiveServer("raft");
     expect(verdict(simulation)).toBe("nothing violated");
+    expect(elections()).toBe(0);
+  });
+
+  it("has no leader while the only node that reaches a quorum has an older log", async () => {
+    const { simulation, elections, stuck } = await constrainedElection("raft");
+    expect(stuck).toEqual({ leader: undefined, elections: 0 });
+    expect(verdict(simulation)).toBe("nothing violated");
+    expect(elections()).toBe(1);
+  });
+
+  it("replaces a leader at the end of a chain of five once", async () => {
+    const { simulation, elections, isWritten } = await chainOfFive("raft");
+    expect([verdict(simulation), elections, isWritten]).toEqual(["nothing violated", 1, true]);
     await converge(simulation);
   });
 });
