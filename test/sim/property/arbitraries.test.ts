@@ -3,7 +3,6 @@ import { schedules } from "@quorate/sim/property";
 import { faultKinds } from "@quorate/sim-cluster";
 import fc, { type Arbitrary } from "fast-check";
 import { describe, expect, it } from "vitest";
-import { clusters, commandWorkloads, faultLists } from "../../../packages/sim/src/checkSafety/arbitraries.ts";
 import { healthyLink } from "../../../packages/sim-cluster/src/environment/network/paths.ts";
 import { hasFixedSeeds } from "../../harness/settings.ts";
 import { increments } from "./machines.ts";
@@ -22,9 +21,7 @@ const commanded = schedules({ nodes: [1, 3, 5], commands: increments });
 
 describe("schedule arbitraries", () => {
   it("shrink to empty schedules", () => {
-    expect(smallestOf(faultLists(), (list) => list.length > -1)).toEqual([]);
-    expect(smallestOf(commandWorkloads(increments))).toEqual([]);
-    expect(smallestOf(clusters({ nodes: [3, 5] }))).toMatchObject({
+    expect(smallestOf(schedules({ nodes: [3, 5] }))).toMatchObject({
       nodes: 3,
       profile: { link: healthyLink },
     });

@@ -9,12 +9,13 @@ import {
   dependingOn,
   integer,
   listOf,
+  type OptionSet,
   oneOf,
   optionSet,
   parseOptions,
-  parseValue,
   type Schema,
   satisfying,
+  withDefault,
 } from "@quorate/base/options";
 import {
   type ClientOperation,
@@ -36,41 +37,29 @@ import {
 import type { Arbitrary } from "fast-check";
 import { fc } from "./fastCheck.ts";
 
-export interface ClusterConstraints {
+export interface ScheduleConstraints {
   /** The number of nodes (1 to 7), or an ascending list of choices. Default: 3. */
   readonly nodes?: number | readonly number[];
   /**
    * If true, some runs use a faulty network that loses, delays, duplicates, reorders and replays frames. Default: true.
    */
   readonly faultyLinks?: boolean;
-}
-
-export interface FaultConstraints {
-  /** The length of the period in which faults are injected, in virtual milliseconds. Default: 2,000. */
+  /** The length of the period in which faults and operations begin, in virtual milliseconds. Default: 2,000. */
   readonly durationMs?: number;
   /** The maximum number of faults in a run. Default: 6. */
   readonly maxFaults?: number;
-  /** The kinds of faults to choose from. Default: all that need no autopilot. */
-  readonly kinds?: readonly FaultKind[] | undefined;
-}
-
-export interface WorkloadConstraints {
-  /** The length of the period in which operations begin, in virtual milliseconds. Default: 2,000. */
-  readonly durationMs?: number;
   /** The maximum number of operations in a run. Default: 20. */
   readonly maxOperations?: number;
-}
-
-export interface ScheduleConstraints
-  extends ClusterConstraints,
-    Omit<FaultConstraints, "kinds">,
-    WorkloadConstraints {
+  /** The kinds of faults to choose from. Default: all that need no autopilot. */
   readonly faults?: readonly FaultKind[];
   /** Commands for a custom state machine. If omitted, the workload is generated from the run's seed. */
   readonly commands?: Arbitrary<unknown>;
   /** The layer to simulate. Default: `raft` if `commands` is set, and `store` otherwise. */
   readonly layer?: Schedule["layer"];
 }
+
+type Defaulted = Exclude<keyof ScheduleConstraints, "commands" | "layer">;
+type Limits = Required<Pick<ScheduleConstraints, Defaulted>>;
 
 /** Generates times between `from` and `to`, in steps of 10 ms. */
 function timesMs(from: number, to: number): Arbitrary<number> {
@@ -95,10 +84,7 @@ const faultyLinkProfiles: Arbitrary<LinkProfile> = fc.record({
 });
 
 /** Generates a cluster size and a profile. */
-export function clusters(
-  constraints: ClusterConstraints = {},
-): Arbitrary<{ readonly nodes: number; readonly profile: Profile }> {
-  const { faultyLinks = true, nodes = 3 } = parseOptions(clusterOptions, constraints, "clusters()");
+function clusters({ faultyLinks, nodes }: Limits): Arbitrary<{ nodes: number; profile: Profile }> {
   const healthy = fc.constant(healthyLink);
   const links = faultyLinks
     ? fc.oneof(
@@ -114,9 +100,7 @@ export function clusters(
 }
 
 /** Generates the `randomFaults` of a schedule. The simulator aims them as it aims the faults of a profile. */
-export function faultLists(constraints: FaultConstraints = {}): Arbitrary<RandomFault[]> {
-  const parsed = parseOptions(faultOptions, constraints, "faultLists()");
-  const { durationMs = 2_000, maxFaults = 6, kinds = storeFaultKinds } = parsed;
+function faultLists({ durationMs, faults: kinds, maxFaults }: Limits): Arbitrary<RandomFault[]> {
   if (kinds.length === 0) return fc.constant([]);
   const kind = fc.oneof(
     ...kinds.map((each) => ({ arbitrary: fc.constant(each), weight: Math.round(10 * faultWeights[each]) })),
@@ -130,16 +114,10 @@ export function faultLists(constraints: FaultConstraints = {}): Arbitrary<Random
 }
 
 /** Generates scheduled commands from three clients, for a custom state machine. */
-export function commandWorkloads(
+function commandWorkloads(
   commands: Arbitrary<unknown>,
-  constraints: WorkloadConstraints = {},
+  { durationMs, maxOperations }: Limits,
 ): Arbitrary<ScheduledOperation[]> {
-  parseValue(arbitrary, commands, "commands");
-  const { durationMs = 2_000, maxOperations = 20 } = parseOptions(
-    workloadOptions,
-    constraints,
-    "commandWorkloads()",
-  );
   const operation: Arbitrary<ClientOperation> = fc.record({
     kind: fc.constant("command" as const),
     client: fc.nat(2),
@@ -153,25 +131,14 @@ export function commandWorkloads(
 
 /** Generates complete schedules for `simulate({ schedule })`. */
 export function schedules(constraints: ScheduleConstraints = {}): Arbitrary<Schedule> {
-  const {
-    commands,
-    durationMs = 2_000,
-    nodes = 3,
-    faultyLinks = true,
-    faults: kinds,
-    maxFaults = 6,
-    maxOperations = 20,
-    layer = commands === undefined ? "store" : "raft",
-  } = parseOptions(scheduleOptions, constraints, "schedules()");
+  const limits = parseOptions(scheduleOptions, constraints, "schedules()");
+  const { commands, durationMs, layer = commands === undefined ? "store" : "raft" } = limits;
   const head = { version: scheduleVersion, layer, durationMs, faults: [] } as const;
   return fc
     .record({
-      randomFaults: faultLists({ durationMs, maxFaults, kinds }),
-      operations:
-        commands === undefined
-          ? fc.constant(undefined)
-          : commandWorkloads(commands, { durationMs, maxOperations }),
-      cluster: clusters({ nodes, faultyLinks }),
+      randomFaults: faultLists(limits),
+      operations: commands === undefined ? fc.constant(undefined) : commandWorkloads(commands, limits),
+      cluster: clusters(limits),
       seed: seeds,
     })
     .map(({ cluster, operations, ...rest }) => ({
@@ -207,26 +174,13 @@ export const arbitrary: Schema<Arbitrary<unknown>> = satisfying(
 export const nodeCounts: Schema<number | readonly number[]> = dependingOn((value) =>
   Array.isArray(value) ? listOf(nodeCount, 1) : nodeCount,
 );
-const sizes = {
-  durationMs: integer(0, 86_400_000),
-  maxFaults: integer(0, 10_000),
-  maxOperations: integer(0, 100_000),
-};
-const faultKinds = listOf(oneOf(storeFaultKinds));
-const clusterOptions = optionSet<ClusterConstraints>({ nodes: nodeCounts, faultyLinks: boolean });
-const faultOptions = optionSet<FaultConstraints>({
-  durationMs: sizes.durationMs,
-  maxFaults: sizes.maxFaults,
-  kinds: faultKinds,
-});
-const workloadOptions = optionSet<WorkloadConstraints>({
-  durationMs: sizes.durationMs,
-  maxOperations: sizes.maxOperations,
-});
-const scheduleOptions = optionSet<ScheduleConstraints>({
-  ...clusterOptions.entries,
-  ...sizes,
-  faults: faultKinds,
+const scheduleOptions: OptionSet<ScheduleConstraints, Defaulted> = optionSet({
+  nodes: withDefault(nodeCounts, 3),
+  faultyLinks: withDefault(boolean, true),
+  durationMs: withDefault(integer(0, 86_400_000), 2_000),
+  maxFaults: withDefault(integer(0, 10_000), 6),
+  maxOperations: withDefault(integer(0, 100_000), 20),
+  faults: withDefault(listOf(oneOf(storeFaultKinds)), storeFaultKinds),
   commands: arbitrary,
   layer: oneOf(layers),
 });
