@@ -318,6 +318,14 @@ describe("world.always()", () => {
     });
     await expect(throwing).rejects.toThrow(/less than 2000/);
   });
+
+  it.each([0, 1])("checks condition %i of two with the same description", async (broken) => {
+    const run = virtualCluster({ nodes: 1, timeline: false }, async (world) => {
+      for (const at of [0, 1]) world.always("one holder", () => at !== broken);
+      await world.sleep(100);
+    });
+    await expect(run).rejects.toThrow(/^"one holder" fails/);
+  });
 });
 
 describe("real time in a virtual cluster", () => {

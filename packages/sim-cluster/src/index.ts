@@ -7,7 +7,7 @@ export { connectClient } from "./cluster/client.ts";
 export type { NodeFactory, SimulatedCluster } from "./cluster/cluster.ts";
 export type { SimulatedHost } from "./cluster/host.ts";
 export { startBare } from "./cluster/nodeFactory.ts";
-export { holds, requireSynchronous } from "./conditions.ts";
+export { requireSynchronous, verdictOf } from "./conditions.ts";
 export type { Files, MachineStorage, WritingMethod } from "./environment/disk/machineStorage.ts";
 export { hashBytes } from "./environment/hash.ts";
 export { addressOf } from "./environment/network/network.ts";

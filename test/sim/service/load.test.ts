@@ -51,7 +51,10 @@ it.each<[RegExp, ServiceOptions<string[]>]>([
     /no replica listens on port 3000, only on 8080/,
     { load: () => fetch("http://localhost:3000/").catch(() => {}) },
   ],
-  [/The condition returned undefined/, { always: { asserts: () => assert.ok(true) as never } }],
+  [
+    /The condition returned undefined/,
+    { withinMs: 6_000, eventually: { asserts: () => assert.ok(true) as never } },
+  ],
   [/"asserts" never held/, { runs: 1, sometimes: { asserts: () => assert.fail() } }],
   [/load has not ended/, { load: () => new Promise(() => {}) }],
   [/In the load/, { load: () => assert.fail("In the load.") }],

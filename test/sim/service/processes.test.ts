@@ -132,6 +132,48 @@ it("reports a node as running only when its client is available", () =>
     await world.node("n1").kv.put("k", 1);
   }));
 
+describe("an uncaught error", () => {
+  const error = new Error("Oops.");
+  const fail = (): never => {
+    throw error;
+  };
+  const failOnSignal = () => process.on("SIGTERM", fail);
+  const after = (main: () => unknown, script: (world: VirtualWorld) => unknown, name = "a") =>
+    inWorld(async (world) => {
+      world.process(name, main);
+      await world.sleep(100);
+      await script(world);
+    });
+  const restart = (world: VirtualWorld) => {
+    world.start("a");
+    return world.sleep(100);
+  };
+
+  it.each<[string, ...Parameters<typeof after>]>([
+    ["in main", fail, () => {}],
+    ["in a node's process", fail, () => {}, "n1"],
+    ["in a promise", () => void sleep(5).then(fail), () => {}],
+    [
+      "whose listener exits",
+      () => process.on("uncaughtException", () => process.exit(1)) && fail(),
+      () => {},
+    ],
+    ["while the test waits for the process", fail, (world) => world.until(() => false)],
+    ["during a stop whose result is ignored", failOnSignal, (world) => world.stop("a")],
+    ["before the exit that the test reads", fail, (world) => restart(world).then(() => world.exitOf("a"))],
+    ["after the exit that the test reads", fail, (world) => world.exitOf("a") && restart(world)],
+  ])("fails the run %s", (_, ...given) =>
+    expect(after(...given)).rejects.toMatchObject({
+      code: "INVARIANT_VIOLATED",
+      message: expect.stringMatching(/^(a|n1) died of .*Oops.*read world.exitOf\("\1"\).*\(seed 1\)/s),
+      cause: error,
+    }),
+  );
+
+  it("is expected if the test reads the result of stop()", () =>
+    after(failOnSignal, async (world) => assert.deepEqual(await world.stop("a"), { code: 1, error })));
+});
+
 it("lets a process handle its uncaught errors", () =>
   inWorld(async (world) => {
     const handled = deferred<unknown>();

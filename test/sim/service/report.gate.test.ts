@@ -130,6 +130,14 @@ describe("call sites", () => {
   });
 });
 
+it("counts the faults by kind, and warns of a listed kind that never occurred", async () => {
+  const options: ServiceOptions<undefined> = { replica: ({ remote }) => remote(() => 1)(), runs: 2 };
+  const { faults, faultsByKind, warnings } = await check({ ...options, faults: ["pause", "leaderCrash"] });
+  expect(faultsByKind).toEqual({ pause: faults });
+  expect(warnings.QUORATE_SKIPPED_FAULTS).toMatch(/never occurred in 2 runs: leaderCrash\./);
+  expect((await check(options)).warnings).not.toHaveProperty("QUORATE_SKIPPED_FAULTS");
+});
+
 it.each([
   [1, ["QUORATE_SERIAL_REQUESTS"]],
   [2, []],

@@ -1,6 +1,6 @@
 import { inspect } from "node:util";
 import { QuorateError } from "@quorate/base";
-import { requireSynchronous } from "../conditions.ts";
+import { nextStateOf } from "../conditions.ts";
 import { type Model, noResponse } from "./model.ts";
 import type { PreparedPart } from "./preparedHistory.ts";
 
@@ -191,7 +191,7 @@ export class Transitions<S, I, O> {
     const part = this.#part;
     const { input } = part.operations[operation] as { input: I };
     const output = part.outputs[operation] as O | typeof noResponse;
-    const after = requireSynchronous(model.step(this.stateOf(state), input, output), "The model's step()");
+    const after = nextStateOf(model.step(this.stateOf(state), input, output), model.initial);
     if (after === undefined) {
       if (output === noResponse) {
         throw this.#wrongModel(
@@ -201,15 +201,16 @@ export class Transitions<S, I, O> {
       }
       return illegalStep;
     }
-    const next = this.#idOf(after);
+    const next = this.#idOf(after, input);
     if (part.isRead[operation] && next !== state && next !== noMemory) {
       throw this.#wrongModel(input, "changed the state for an input that isRead() reports as a read");
     }
     return next;
   }
 
-  #idOf(state: S): number {
+  #idOf(state: S, input: I): number {
     const key = this.#model.key(state);
+    if (key === undefined) throw this.#wrongModel(input, "has a key() that returned nothing");
     const known = this.#idByKey.get(key);
     if (known !== undefined) return known;
     const bytes = bytesPerState + (typeof key === "string" ? key.length * 4 : 0);

@@ -17,7 +17,10 @@ export interface Model<S, I, O> {
   /** The name used in error messages. */
   readonly name: string;
   readonly initial: S;
-  /** Returns the next state, or `undefined` if `input` cannot produce `output` in `state`. */
+  /**
+   * Returns the next state, or `undefined` if `input` cannot produce `output` in `state`. A boolean, `null`, an array
+   * or an error is refused, unless `initial` is one too.
+   */
   step(state: S, input: I, output: O | NoResponse): S | undefined;
   /** Returns a value that identifies `state`. Two states must have the same value if and only if they are equal. */
   key(state: S): string | number;

@@ -7,7 +7,7 @@ import { traced } from "../nodejs/net/asyncSites.ts";
 import { networks } from "../nodejs/net/virtualNetwork.ts";
 import { retireDatabases } from "../postgres/database.ts";
 import { counted, duration } from "../story/story.ts";
-import { withStory } from "../virtualCluster/failure.ts";
+import { messageOf, withStory } from "../virtualCluster/failure.ts";
 import { failureOf } from "../virtualCluster/virtualCluster.ts";
 import {
   describeSite,
@@ -16,6 +16,7 @@ import {
   formatScenario,
   parseScenario,
   type Scenario,
+  type ServiceFaultKind,
   type Site,
   siteKey,
 } from "./faults.ts";
@@ -28,11 +29,11 @@ import {
 import {
   identityOf,
   maxUncaughtErrors,
-  messageOf,
   type ServiceReport,
   showProgress,
   type UncaughtErrorReport,
   warnOfSerialRequests,
+  warnOfSkippedKinds,
   warnOfSkippedSites,
   warnOfUncaughtErrors,
 } from "./report.ts";
@@ -58,7 +59,8 @@ const causes =
  * exits is restarted.
  *
  * Resolves with what the search has seen and skipped. It also emits a process warning for each uncaught error that
- * killed a replica, if more than a quarter of the call sites got no fault, and if no two requests of `load` overlapped.
+ * killed a replica, if more than a quarter of the call sites got no fault, if a kind in `faults` never occurred, and if
+ * no two requests of `load` overlapped.
  *
  * Rejects with `INVARIANT_VIOLATED` if a condition fails, or with the error of a failed assertion. The message tells
  * the story of the smallest failing run, and the error's `replay` property repeats that run. Rejects with
@@ -89,6 +91,7 @@ export async function checkService<State = undefined>(
   if (replay === undefined && service?.unusedModules) throw invalidArgument(service.unusedModules);
   warnOfUncaughtErrors(report);
   warnOfSkippedSites(report);
+  if (replay === undefined) warnOfSkippedKinds(report, options.faults ?? []);
   if (replay === undefined && resolved.load && search.hasOverlap === false) warnOfSerialRequests();
   return report;
 }
@@ -125,6 +128,7 @@ class Search {
   hasOverlap: boolean | undefined;
   progress = "first runs, without faults";
   readonly #totals = { runs: 0, faults: 0, virtualMs: 0 };
+  readonly #faultsByKind: Partial<Record<ServiceFaultKind, number>> = {};
   /** For each distinct uncaught error, the scenario with the fewest faults that leads to it. */
   readonly #deaths = new Map<string, { message: string; count: number; scenario: Scenario }>();
   /** The result of a search that has passed. */
@@ -201,7 +205,8 @@ class Search {
     const callSitesWithoutFault = skipped.map((point) =>
       describeSite(again?.visits.get(siteKey(point))?.point ?? point),
     );
-    return { ...this.#totals, uncaughtErrors, callSites: sites.length, callSitesWithoutFault };
+    const totals = { ...this.#totals, faultsByKind: this.#faultsByKind };
+    return { ...totals, uncaughtErrors, callSites: sites.length, callSitesWithoutFault };
   }
 
   /** Most of a run that fails `eventually` is the wait, so shrinking tries a shorter one and checks the result. */
@@ -313,6 +318,9 @@ class Search {
   #count(result: ServiceRun): ServiceRun {
     this.#totals.runs += 1;
     this.#totals.faults += result.injected.size;
+    for (const { kind } of result.injected.keys()) {
+      this.#faultsByKind[kind] = (this.#faultsByKind[kind] ?? 0) + 1;
+    }
     this.#totals.virtualMs += result.stage.world.scheduler.nowMs;
     this.progress = `${this.#totals.runs} of ${this.#options.runs} runs, ${counted(this.#totals.faults, "fault")}`;
     return result;

@@ -84,8 +84,9 @@ export interface ServiceOptions<State>
   readonly hosts?: Hosts | ((state: State) => Hosts);
   /** Creates work from outside, once the replicas listen. It must return after `signal` has aborted. */
   readonly load?: (context: LoadContext<State>) => unknown;
-  /** Must return true after every event. These conditions must be synchronous. */
-  readonly always?: Readonly<Record<string, (state: State) => boolean>>;
+  /** Checked after every event, as by `world.always`. These conditions must be synchronous. */
+  // biome-ignore lint/suspicious/noConfusingVoidType: an invariant may throw instead of returning a value.
+  readonly always?: Readonly<Record<string, (state: State) => boolean | void>>;
   /** Must all return true within `withinMs` after the faults and the load have ended. An error counts as false. */
   readonly eventually?: Readonly<Record<string, Hook<State, boolean>>>;
   /**

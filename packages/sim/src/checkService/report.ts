@@ -1,15 +1,18 @@
 /** What a search tells besides a failure: how far it is, what it has seen, and what it has skipped. */
 import { writeFile } from "node:fs/promises";
 import { type Cancel, emitWarning, monotonicMs, timers } from "@quorate/base";
-import { emitterOf } from "../nodejs/privateNames.ts";
 import type { UncaughtError } from "../nodejs/runtime/run.ts";
-import { brief, counted, duration } from "../story/story.ts";
+import { counted, duration } from "../story/story.ts";
+import { messageOf } from "../virtualCluster/failure.ts";
+import type { ServiceFaultKind } from "./faults.ts";
 
 /** The result of a check that passes. */
 export interface ServiceReport {
   readonly runs: number;
   /** The number of faults that occurred in these runs. */
   readonly faults: number;
+  /** The same number for each kind that occurred. */
+  readonly faultsByKind: Readonly<Partial<Record<ServiceFaultKind, number>>>;
   readonly virtualMs: number;
   /** Each distinct uncaught error that killed a replica, up to 10. See the option `failOnUncaughtError`. */
   readonly uncaughtErrors: readonly UncaughtErrorReport[];
@@ -42,11 +45,6 @@ export const maxUncaughtErrors = 10;
 /** The share of call sites without a fault above which a check warns. */
 const maxSkippedShare = 0.25;
 
-export function messageOf({ error }: UncaughtError): string {
-  const emitter = emitterOf(error);
-  return `${brief(error, 200)}${emitter ? ` (an "error" event of ${emitter} without a listener)` : ""}`;
-}
-
 /** Returns the same text for errors that have the same cause. */
 export function identityOf(uncaught: UncaughtError): string {
   const [kind, ...details] = messageOf(uncaught).split(":");
@@ -69,6 +67,17 @@ export function warnOfSkippedSites({ callSites, callSitesWithoutFault: skipped, 
     "QUORATE_SKIPPED_CALL_SITES",
     `${skipped.length} of ${counted(callSites, "call site")} got no fault in ${counted(runs, "run")}, such as ` +
       `${skipped[0]}. The result lists them in callSitesWithoutFault. Raise runs.`,
+  );
+}
+
+/** This is no error, because a list that only omits some kinds has others that do not apply to every service. */
+export function warnOfSkippedKinds(report: ServiceReport, requested: readonly ServiceFaultKind[]): void {
+  const skipped = requested.filter((kind) => report.faultsByKind[kind] === undefined);
+  if (skipped.length === 0) return;
+  emitWarning(
+    "QUORATE_SKIPPED_FAULTS",
+    `These faults never occurred in ${counted(report.runs, "run")}: ${skipped.join(", ")}. ` +
+      "Raise runs, or remove them from faults if the service makes no call that they can affect.",
   );
 }
 

@@ -1,11 +1,12 @@
 /** One run of `checkService`: starts the replicas, injects the faults of a scenario, and checks the conditions. */
 import { type Cancel, isThenable, propertiesOf, QuorateError, unreachable } from "@quorate/base";
 import type { Cluster } from "@quorate/client";
-import { holds, type Recorder, type Stage } from "@quorate/sim-cluster";
+import { type Recorder, type Stage, verdictOf } from "@quorate/sim-cluster";
 import { type Connection, gatewayTimeoutMs } from "../nodejs/net/connection.ts";
 import { ExternalCall } from "../nodejs/runtime/externalCall.ts";
 import { isAssertion, type Point, Run, type UncaughtError } from "../nodejs/runtime/run.ts";
 import { duration } from "../story/story.ts";
+import { deathError } from "../virtualCluster/failure.ts";
 import { describeRemoteFault } from "../virtualCluster/remote.ts";
 import { openVirtualStage, play } from "../virtualCluster/virtualCluster.ts";
 import type { VirtualWorld } from "../virtualCluster/virtualWorld.ts";
@@ -21,7 +22,6 @@ import {
 } from "./faults.ts";
 import { addHosts, startLoad, untilListening } from "./load.ts";
 import type { ResolvedServiceOptions } from "./options.ts";
-import { messageOf } from "./report.ts";
 
 /** How long a replica that has exited stays down. */
 const restartMs = 1_000;
@@ -153,7 +153,7 @@ export class ServiceRun {
     addHosts(world, this.#options, state);
     if (setup) await this.#hook("setup", () => setup(state, cluster));
     for (const [name, condition] of Object.entries(always)) {
-      world.always(name, () => this.#noted(name, condition(state)));
+      world.always(name, () => condition(state));
     }
     if (this.#unmet.size > 0) {
       world.until(() => this.#checkSometimes(state, cluster)).catch((error) => this.run.fail(error));
@@ -190,12 +190,15 @@ export class ServiceRun {
   }
 
   async #holds(name: string, condition: () => unknown): Promise<boolean> {
-    return holds(this.#noted(name, await this.#hook(`"${name}"`, condition)), `The condition "${name}"`);
-  }
-
-  #noted<T>(name: string, result: T): T {
+    const result = await this.#hook(`"${name}"`, condition);
     this.withoutResult[result === undefined ? "add" : "delete"](name);
-    return result;
+    try {
+      return verdictOf(result, `The condition "${name}"`) === true;
+    } catch (error) {
+      // `eventually` would try again after an error.
+      this.run.fail(error);
+      return false;
+    }
   }
 
   /** Limits how long the test's own code may wait. After a silent fault, the service is the likely cause. */
@@ -233,7 +236,7 @@ export class ServiceRun {
       if (isThenable(result) || this.run.waiting.size > calls) {
         this.#unmet.set(name, "end");
         Promise.resolve(result).catch((error) => isAssertion(error) || this.run.fail(error));
-      } else if (result !== false && holds(result, `The condition "${name}"`)) this.#unmet.delete(name);
+      } else if (result !== false && verdictOf(result, `The condition "${name}"`)) this.#unmet.delete(name);
     }
     return false;
   }
@@ -281,9 +284,7 @@ export class ServiceRun {
       const ignoredErrors = this.deaths.length;
       this.deaths.push({ uncaught, scenario: { ...this.replayed, ignoredErrors } });
       if (!failOnUncaughtError || ignoredErrors < (scenario.ignoredErrors ?? 0)) return;
-      const cause = `${uncaught.process} died of ${messageOf(uncaught)}${uncaught.place && ` at ${uncaught.place}`}.`;
-      const error = new QuorateError("INVARIANT_VIOLATED", cause, { cause: uncaught.error });
-      this.stage.history.fail("always", "no replica dies of an uncaught error", error);
+      this.stage.history.fail("always", "no replica dies of an uncaught error", deathError(uncaught));
     };
     world.processes.onExit = (name) => {
       world.clock.after(this.#downForMs.get(name) ?? restartMs, () => world.processes.start(name));

@@ -2,12 +2,13 @@
 
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
-import { errorText, escapeLines, isError } from "@quorate/base";
+import { errorText, escapeLines, isError, QuorateError } from "@quorate/base";
 import { type Schema, satisfying } from "@quorate/base/options";
 import { type Recorder, renderPage } from "@quorate/sim-cluster";
+import { emitterOf } from "../nodejs/privateNames.ts";
 import { cachePath } from "../nodejs/real.ts";
-import type { Run } from "../nodejs/runtime/run.ts";
-import { counted } from "../story/story.ts";
+import type { Run, UncaughtError } from "../nodejs/runtime/run.ts";
+import { brief, counted } from "../story/story.ts";
 
 export const timelineOption: Schema<string | false> = satisfying(
   "the path of a file, or false",
@@ -54,6 +55,17 @@ function writeTimeline(path: string, recorder: Recorder): string {
   } catch (error) {
     return `not written. ${errorText(error)}`;
   }
+}
+
+export function messageOf({ error }: UncaughtError): string {
+  const emitter = emitterOf(error);
+  return `${brief(error, 200)}${emitter ? ` (an "error" event of ${emitter} without a listener)` : ""}`;
+}
+
+export function deathError(uncaught: UncaughtError, remedy: string = ""): QuorateError {
+  const { error, place, process } = uncaught;
+  const message = `${process} died of ${messageOf(uncaught)}${place && ` at ${place}`}.${remedy}`;
+  return new QuorateError("INVARIANT_VIOLATED", message, { cause: error });
 }
 
 /** Adds `text` to the message of `error`. The error keeps its class, so a test runner still shows its diff. */

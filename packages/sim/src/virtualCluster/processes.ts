@@ -3,7 +3,7 @@ import { deferred, propertiesOf } from "@quorate/base";
 import type { Cluster } from "@quorate/client";
 import type { SimulatedCluster, SimulatedHost, SimulatedProcess } from "@quorate/sim-cluster";
 import { contexts, inRealTime } from "../nodejs/runtime/context.ts";
-import type { Run } from "../nodejs/runtime/run.ts";
+import type { Run, UncaughtError } from "../nodejs/runtime/run.ts";
 import { type ProcessExit, Runtime } from "../nodejs/runtime/runtime.ts";
 import { duration, type Step } from "../story/story.ts";
 import { ClientCalls } from "./clientCalls.ts";
@@ -39,6 +39,8 @@ export class Processes {
   /** The current or most recent process of each name that is not a node's. */
   readonly clients: Map<string, SimulatedProcess> = new Map();
   readonly programs: Map<string, Program> = new Map();
+  /** The errors that have ended a process whose exit the test has not read. */
+  readonly unreadErrors: Map<unknown, UncaughtError> = new Map();
   onExit: ((name: string) => void) | undefined;
   readonly #instances = new Map<unknown, Instance>();
   readonly #downs = new Map<string, Step>();
@@ -50,6 +52,7 @@ export class Processes {
     this.#run = run;
     this.#cluster = cluster;
     this.#remotes = remotes;
+    run.onFatalError = (uncaught) => this.unreadErrors.set(this.processOf(uncaught.process), uncaught);
     // Each event of a process with application code runs in that process's context. This includes its client's timers.
     cluster.world.execute = (event, owner) => {
       const instance = this.#instances.get(owner);

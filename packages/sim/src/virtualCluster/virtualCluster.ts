@@ -54,7 +54,7 @@ import { socketReplacements } from "../nodejs/net/socketReplacements.ts";
 import { inRealTime } from "../nodejs/runtime/context.ts";
 import { virtualizeGlobals } from "../nodejs/runtime/globals.ts";
 import { Run } from "../nodejs/runtime/run.ts";
-import { type FailureReport, reportFailure, timelineOption, withStory } from "./failure.ts";
+import { deathError, type FailureReport, reportFailure, timelineOption, withStory } from "./failure.ts";
 import { VirtualWorld } from "./virtualWorld.ts";
 
 export interface VirtualClusterOptions {
@@ -114,7 +114,8 @@ const startWithinMs = 20_000;
  * Rejects with the error from `main`, or with one of these codes:
  * - `TIMED_OUT` if `main` takes longer than `withinMs`. The message lists the pending calls.
  * - `INVALID_ARGUMENT` if code uses real I/O outside `world.outside` and remote calls.
- * - `INVARIANT_VIOLATED` if a Quorate invariant or a `world.always` condition fails.
+ * - `INVARIANT_VIOLATED` if a Quorate invariant or a `world.always` condition fails, or if a process has died of an
+ *   uncaught error and `main` has not read that exit.
  *
  * The message ends with the seed, the faults and calls that led to the failure, and the path of the timeline.
  */
@@ -185,7 +186,12 @@ export function play<T>(
       };
       virtual.clock.defer(() => void script().catch((error: unknown) => run.fail(error)));
       await advance(stage, withinMs, () => end !== undefined);
-      if (end === undefined && history.violations.length === 0) run.fail(stillWaiting(stage, withinMs));
+      if (history.violations.length === 0) {
+        // A dead process comes first, because the callback may be waiting for it.
+        const [death] = virtual.processes.unreadErrors.values();
+        if (death) throw deathError(death, ` If that is expected, read world.exitOf("${death.process}").`);
+        if (end === undefined) throw stillWaiting(stage, withinMs);
+      }
     } catch (error) {
       run.fail(error);
     } finally {

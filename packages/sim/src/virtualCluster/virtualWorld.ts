@@ -28,7 +28,6 @@ import {
   type Fault,
   faultLabel,
   faultSchema,
-  holds,
   type LinkProfile,
   positive,
   type ScriptedFault,
@@ -37,6 +36,7 @@ import {
   type SimulatedProcess,
   type Stage,
   timedKinds,
+  verdictOf,
 } from "@quorate/sim-cluster";
 import type { DeterministicRandom } from "@quorate/sim-cluster/random";
 import { acceptors } from "../nodejs/net/endpoint.ts";
@@ -116,7 +116,7 @@ export class VirtualWorld {
   readonly #cluster: SimulatedCluster;
   readonly #run: Run;
   readonly #conditions: Set<Condition> = new Set();
-  readonly #invariants: Map<string, () => boolean> = new Map();
+  readonly #invariants: (readonly [message: string, condition: () => unknown])[] = [];
   /** The crashes and pauses of nodes that `start` and `resume` end, and that `heal` does not. */
   readonly #manual = new WeakSet<Fault>();
   readonly #pauseCounts: Map<string, number> = new Map();
@@ -162,7 +162,8 @@ export class VirtualWorld {
    * Starts the process `name`, and calls `main` in it, now and after each restart. If `name` is a node's, the process
    * embeds that node. Otherwise it has a client with the given options.
    *
-   * The process continues when `main` returns. An uncaught error or `process.exit()` ends only this process. Throws
+   * The process continues when `main` returns. An uncaught error or `process.exit()` ends only this process. After an
+   * uncaught error, the run fails at its end, unless the test has read that exit from `exitOf` or `stop`. Throws
    * `INVALID_ARGUMENT` for an invalid name or option, or if the process is up and already has a main function.
    */
   process(name: string, main: (context: ProcessContext) => unknown, options?: VirtualClientOptions): void {
@@ -267,13 +268,14 @@ export class VirtualWorld {
   /**
    * Checks `condition` after every later event. If `condition` returns false, the run rejects with an
    * `INVARIANT_VIOLATED` error that includes `message`. If `condition` throws, the run rejects with that error.
-   * If it returns a promise, the run rejects with `INVALID_ARGUMENT`.
+   * If it returns anything but a boolean or undefined, the run rejects with `INVALID_ARGUMENT`.
    */
-  always(message: string, condition: () => boolean): void {
+  // biome-ignore lint/suspicious/noConfusingVoidType: an invariant may throw instead of returning a value.
+  always(message: string, condition: () => boolean | void): void {
     this.#requireOpen();
     parseValue(text, message, "The message");
     requireFunction(condition, "The condition");
-    this.#invariants.set(message, condition);
+    this.#invariants.push([message, condition]);
   }
 
   /** Runs `fn` in real time, for example to use a database. Virtual time stops until `fn` settles. */
@@ -337,12 +339,19 @@ export class VirtualWorld {
     const { graceMs } = parseOptions(stopOptions, options, "this call");
     const process = this.#process(name);
     this.#tellFault(name, "GETS SIGTERM", () => this.#stage.world.trace.fault(`stop ${name}`));
-    return follow(this.#run, "world", `stop("${name}")`, this.processes.stop(process, graceMs));
+    const exit = await follow(this.#run, "world", `stop("${name}")`, this.processes.stop(process, graceMs));
+    // A test that only waits for the end has not read the exit.
+    const get = (_: ProcessExit, key: string | symbol): unknown => {
+      if (key === "code" || key === "error") this.processes.unreadErrors.delete(process);
+      return Reflect.get(exit, key);
+    };
+    return this.processes.unreadErrors.has(process) ? new Proxy(exit, { get }) : exit;
   }
 
   /** Returns how a process ended, or undefined if it is up. */
   exitOf(name: string): ProcessExit | undefined {
     const process = this.stateOf(name) === "down" ? this.processes.processOf(name) : undefined;
+    if (process !== undefined) this.processes.unreadErrors.delete(process);
     return process && this.processes.exitOf(process);
   }
 
@@ -500,7 +509,7 @@ export class VirtualWorld {
         if (this.#run.waiting.size > calls) {
           throw invalidArgument(`"${message}" has made an asynchronous call. ${asyncRemedy}`);
         }
-        if (result !== true && !holds(result, `The condition "${message}"`, asyncRemedy)) {
+        if (result !== true && verdictOf(result, `The condition "${message}"`, asyncRemedy) === false) {
           this.#stage.history.fail("always", message);
         }
       } catch (error) {
@@ -519,7 +528,7 @@ export class VirtualWorld {
     for (const condition of this.#conditions) {
       try {
         const isMet = contexts.run(this.test, condition.isMet);
-        if (isMet === false || !holds(isMet, "The condition of until()", asyncRemedy)) continue;
+        if (!verdictOf(isMet, "The condition of until()", asyncRemedy)) continue;
         condition.met();
       } catch (error) {
         condition.failed(error);
