@@ -15,6 +15,7 @@ const { runs, acknowledged } = await checkSafety({
     const amounts = [...balances.values()];
     return amounts.every((amount) => amount >= 0) && amounts.reduce((a, b) => a + b, 0) === deposited;
   },
+  queryArguments: { balance: ["ann", "nobody"] },
   runs: Number(process.argv[2] ?? 100),
 });
 console.log(`The invariant held in ${runs} runs with ${acknowledged} commands.`);

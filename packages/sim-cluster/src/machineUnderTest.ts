@@ -79,6 +79,8 @@ export interface DefinitionUnderTest<State, Command, Result> {
   /** Called after each command. To report a violation, return false or throw. Must not modify the state. */
   // biome-ignore lint/suspicious/noConfusingVoidType: an invariant may throw instead of returning a value.
   invariant?(state: State, applied: AppliedCommand<Command, Result>): boolean | void;
+  /** The queries run after each command. For each query that takes an argument, list the values to try. */
+  readonly queryArguments?: Readonly<Record<string, readonly unknown[]>>;
   /** If set, the client history is checked for linearizability against this model at the end of each run. */
   // biome-ignore lint/suspicious/noExplicitAny: the model's state type is opaque here.
   readonly model?: Model<any, Command, Result>;

@@ -40,7 +40,7 @@ export interface SimulationResult {
   /** A schedule that replays this run with the same trace hash. */
   readonly schedule: Schedule;
   readonly lastLines: readonly string[];
-  /** Events in time order that show which custom commands a client sent again, and where each copy was applied. */
+  /** Events in time order that show which custom commands a client sent again. */
   readonly retries: readonly WorkloadEvent[];
 }
 

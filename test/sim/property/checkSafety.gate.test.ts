@@ -51,7 +51,7 @@ describe("checkSafety", () => {
     expect(error.message).toMatch(
       /^"replica equality" is violated: n\d starts with the state 1, but n\d started with 0\. /,
     );
-    expect(error.message).toMatch(/^ +\d+ ms {2}client \d sends \{ by: 1 \}$/m);
+    expect(error.message).toMatch(/^ +\d+ ms {2}n\d applies \{ by: 1 \} as entry \d+$/m);
     expect(error.message).toContain(`checkSafety({ ...options, seed: 1, path: "${path}" })`);
     expect(error).toMatchObject({ code: "INVARIANT_VIOLATED", outcome: "none" });
 
@@ -111,13 +111,10 @@ describe("checkSafety", () => {
     const error = await failureOf(checkSafety(forgetful));
     expect(error.violation.invariant).toBe("linearizability");
     expect(sizeOf(error.schedule)).toBeLessThanOrEqual(6);
-    expect(error.message).toMatch(/ms {2}\{ id: \d+, by: \d \} goes to n\d$/m);
     expect(error.message).toMatch(
       /ms {2}client \d resends \{ id: \d+, by: \d \} to n\d after an unknown outcome/,
     );
-    expect(
-      error.message.match(/ms {2}(.*) is applied as entry \d+, first on node n\d$/gm)?.length,
-    ).toBeGreaterThan(1);
+    expect(error.message).toMatch(/applies (\{.*\}) as entry [\s\S]* applies \1 as entry/);
     expect(error.message).not.toContain("null prototype");
     const report = await checkSafety({ ...forgetful, machine: () => new SessionCounter(1_000), runs: 5 });
     expect(report.runs).toBe(5);
@@ -239,7 +236,7 @@ describe("checkSafety", () => {
     };
     expect((await checkSafety({ ...bytes, runs: 5 })).acknowledged).toBeGreaterThan(0);
     const error = await failureOf(checkSafety({ ...bytes, invariant: ({ value }) => value < 3 }));
-    expect(error.message).toMatch(/sends [12]n[\s\S]*sends [12]n|sends 3n/);
+    expect(error.message).toMatch(/applies [12]n[\s\S]*applies [12]n|applies 3n/);
   });
 });
 
@@ -328,5 +325,6 @@ it("raises no false alarm if data loss meets membership changes", async () => {
     commands: increments,
     maxCommands: 20,
   };
-  expect(await checkSafety({ ...counter, faults, runs: 160, maxFaults: 15 })).toMatchObject({ runs: 160 });
+  const report = await checkSafety({ ...counter, faults, nodes: [3, 5], runs: 160, maxFaults: 15 });
+  expect(report).toMatchObject({ runs: 160 });
 });

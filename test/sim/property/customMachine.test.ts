@@ -53,7 +53,7 @@ describe("a custom state machine", () => {
     await expect(simulate({ schedule: drawn, machine })).rejects.toThrow(/cannot generate commands/);
     const stateless = { machine: () => new Counter() } as unknown as typeof machine;
     await expect(simulate({ schedule, machine: stateless })).rejects.toThrow(
-      /^machine\.state must be a function, but is undefined/,
+      /^machine\.state must be a function, but has type undefined/,
     );
   });
 

@@ -59,6 +59,7 @@ export type InvariantName =
   | "liveness"
   | "determinism"
   | "machine invariant"
+  | "machine queries"
   | "always"
   | "eventually"
   | "callback succeeds"
@@ -133,6 +134,7 @@ export const invariants: Readonly<Record<InvariantName, string>> = {
     "after all faults are healed, all work ends, removed nodes stop, and a new or restored cluster serves its clients",
   determinism: "a state machine uses no real time or randomness",
   "machine invariant": "a custom state machine's invariant holds after every command",
+  "machine queries": "a machine's queries are deterministic, return JSON and do not change the state",
   always: "a condition of world.always holds after every event",
   eventually: "a condition of checkService holds after the faults have ended",
   "callback succeeds": "the callback of virtualCluster ends in time and without an error",

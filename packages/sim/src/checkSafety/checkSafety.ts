@@ -1,13 +1,12 @@
 /**
  * Property testing for a custom state machine.
  *
- * A failing schedule is shrunk twice: first by fast-check, which knows how the commands were generated, then by
- * `minimize`, which also tries other seeds. Both steps keep only schedules that violate the same invariant. Shrinking
- * is limited by the number of runs instead of by time. It therefore does not depend on the computer's speed, and a seed
- * gives the same counterexample on every computer.
+ * Commands that fail on their own are shrunk without a cluster. Any other failing schedule is shrunk by fast-check,
+ * which knows how the commands were generated, and then by `minimize`, which also tries other seeds. A smaller case
+ * must violate the same invariant. Attempts are limited instead of time, so a seed gives one result on every computer.
  */
 
-import { invalidArgument, QuorateError } from "@quorate/base";
+import { emitWarning, invalidArgument, QuorateError, timers } from "@quorate/base";
 import {
   abortSignal,
   callback,
@@ -24,31 +23,25 @@ import {
 } from "@quorate/base/options";
 import type { StateMachine } from "@quorate/node/raftMachine";
 import {
-  type AnyMachineUnderTest,
   cutAfter,
   type DefinitionUnderTest,
   type FaultKind,
-  type MachineStart,
+  healthyProfile,
   type MachineUnderTest,
   minimize,
   type Schedule,
-  type SimulationResult,
   seed,
   type Violation,
 } from "@quorate/sim-cluster";
 import type { Arbitrary, RunDetails } from "fast-check";
-import {
-  arbitrary,
-  machineFaultKinds,
-  nodeCounts,
-  type ScheduleConstraints,
-  schedules,
-} from "./arbitraries.ts";
+import { counted } from "../story/story.ts";
+import { arbitrary, machineFaultKinds, nodeCounts, schedules } from "./arbitraries.ts";
+import { CommandShrinker, violatedBy } from "./commandShrinker.ts";
 import { CounterexampleError } from "./counterexample.ts";
 import { underTest } from "./definitionUnderTest.ts";
 import { fc } from "./fastCheck.ts";
 import { stateChangedProbe } from "./instances.ts";
-import { simulate } from "./simulate.ts";
+import { type MachineRun, simulateMachine } from "./simulate.ts";
 
 /** Statistics of a successful check. */
 export interface SafetyReport {
@@ -56,14 +49,19 @@ export interface SafetyReport {
   readonly events: number;
   /** The number of commands that returned a result. */
   readonly acknowledged: number;
+  /** The number of injected faults of each kind that occurred. */
+  readonly faultsByKind: Readonly<Partial<Record<FaultKind, number>>>;
+  /** The queries of a definition that lack `queryArguments`, or that threw at every call. */
+  readonly untestedQueries: readonly string[];
 }
 
 /**
  * Runs a state machine under random faults and commands, and checks all invariants after each event.
  *
  * Throws `CounterexampleError` with the smallest failing case. Throws `INVALID_ARGUMENT` if an option is
- * invalid, or if no command ever succeeded or changed the state. Errors from `encode` and `model` are rethrown. Throws
- * `TIMED_OUT` if a call of the machine takes more than 10 seconds.
+ * invalid, if no command ever succeeded or changed the state, or if a kind in `faults` never occurred. Errors from
+ * `encode` and `model` are rethrown. Throws `TIMED_OUT` if a call of the machine takes more than 10 seconds. Emits a
+ * process warning if a query could not be tested.
  */
 export function checkSafety<State, Command, Result>(
   options: DefinitionUnderTest<State, Command, Result> & SearchOptions<NoInfer<Command>>,
@@ -75,11 +73,13 @@ export function checkSafety<Command, M extends StateMachine<unknown>>(
 export async function checkSafety(
   given: Parameters<typeof underTest>[0] & SearchOptions<unknown>,
 ): Promise<SafetyReport> {
-  const options = underTest(given) as SafetyOptions<unknown, StateMachine<unknown>>;
-  const { path, runs, seed, ...constraints } = resolveSafetyOptions(options);
-  const counts = typeof constraints.nodes === "object" ? constraints.nodes : [constraints.nodes ?? 3];
-  const search = new Search(options, counts);
-  const details = await shrunk(schedules(constraints), search, { path, runs, seed });
+  const untested = new Set<string>();
+  const options = underTest(given, untested) as AnySafetyOptions;
+  const parsed = parseOptions(safetyOptions, options, "this call");
+  const { durationMs, faults, maxCommands: maxOperations, maxFaults, nodes, path, runs, seed } = parsed;
+  const search = new Search(options, [nodes].flat());
+  const limits = { commands: search.commands, durationMs, faults, maxFaults, maxOperations, nodes };
+  const details = await shrunk(schedules(limits), search, parsed);
   await search.minimize();
   const { found, thrown } = search;
   if (thrown !== undefined) throw thrown.error;
@@ -90,12 +90,18 @@ export async function checkSafety(
         `The search was aborted after ${search.runsUntilFound} of ${runs} runs.`,
       );
     }
-    return search.report();
+    const report = { ...search.report(), untestedQueries: [...untested] };
+    if (path === undefined) requireFaults(report, given.faults ?? []);
+    if (untested.size > 0) warnOfQueries(report);
+    return report;
   }
+  const { instances, retries } = search.runOf.get(found.violation) as MachineRun;
   const again = await search.run(found.schedule);
   throw new CounterexampleError({
     ...found,
-    retries: again.retries,
+    applied: instances.entries,
+    restores: instances.restores,
+    retries,
     seed,
     path: details.counterexamplePath ?? "",
     isReplay: path !== undefined,
@@ -106,7 +112,28 @@ export async function checkSafety(
   });
 }
 
-type Shrunk = RunDetails<[Schedule]>;
+/** The simulator skips these faults in smaller clusters, which would lose data. */
+const minNodes: Partial<Record<FaultKind, number>> = { rot: 2, olderDisk: 3, wipe: 4 };
+
+function requireFaults({ faultsByKind, runs }: SafetyReport, requested: readonly FaultKind[]): void {
+  const missing = [...new Set(requested)].filter((kind) => faultsByKind[kind] === undefined);
+  if (missing.length === 0) return;
+  const names = missing.map((kind) => (minNodes[kind] ? `${kind} (needs ${minNodes[kind]} nodes)` : kind));
+  throw invalidArgument(
+    `These faults never occurred in ${counted(runs, "run")}, so they were not tested: ${names.join(", ")}. ` +
+      "Raise runs, maxFaults or nodes, or remove them from faults.",
+  );
+}
+
+function warnOfQueries({ untestedQueries }: SafetyReport): void {
+  emitWarning(
+    "QUORATE_UNTESTED_QUERIES",
+    `These queries lack an argument or always threw, so they were not tested: ${untestedQueries.join(", ")}. ` +
+      `List values for their arguments, as in queryArguments: { ${untestedQueries[0]}: [1, 2] }.`,
+  );
+}
+
+type AnySafetyOptions = SafetyOptions<unknown, StateMachine<unknown>>;
 
 /**
  * Lets fast-check generate runs and shrink the first failure. If `path` is set, replays the case that `path` identifies
@@ -115,8 +142,8 @@ type Shrunk = RunDetails<[Schedule]>;
 async function shrunk(
   generated: Arbitrary<Schedule>,
   search: Search,
-  { path, runs, seed }: Pick<ResolvedSafetyOptions, "path" | "runs" | "seed">,
-): Promise<Shrunk> {
+  { path, runs, seed }: { path?: string; runs: number; seed: number },
+): Promise<RunDetails<[Schedule]>> {
   const property = fc.asyncProperty(generated, (schedule) => search.passes(schedule));
   if (path === undefined) return fc.check(property, { seed, numRuns: runs });
   const lost = (cause?: unknown): QuorateError =>
@@ -125,7 +152,7 @@ async function shrunk(
       `The path ${path} matches no run. Use it with the seed and options that produced it.`,
       { cause },
     );
-  let details: Shrunk;
+  let details: RunDetails<[Schedule]>;
   try {
     details = await fc.check(property, { seed, numRuns: runs, path, endOnFailure: true });
   } catch (error) {
@@ -140,6 +167,8 @@ async function shrunk(
  * has already tried most reductions with the original seed.
  */
 const seedsForEach = 3;
+/** This many attempts without a cluster count as one run. */
+const attemptsPerRun = 20;
 
 class Search {
   /**
@@ -151,28 +180,26 @@ class Search {
   runsUntilFound = 0;
   attempts = 0;
   wasStopped = false;
+  readonly commands: CommandShrinker;
+  readonly runOf: WeakMap<Violation, MachineRun> = new WeakMap();
+  #isShrunk = false;
+  readonly #faultsByKind: Partial<Record<FaultKind, number>> = {};
   #events = 0;
   #acknowledged = 0;
   #hasChangedState = false;
-  readonly #machine: AnyMachineUnderTest;
-  #maxAttempts: number;
-  readonly #signal: AbortSignal | undefined;
-
+  #usesDirectory = false;
+  readonly #options: AnySafetyOptions;
   readonly #nodes: readonly number[];
 
-  // biome-ignore lint/suspicious/noExplicitAny: each machine receives only its own command type.
-  constructor(options: SafetyOptions<any, any>, nodes: readonly number[]) {
+  constructor(options: AnySafetyOptions, nodes: readonly number[]) {
     this.#nodes = nodes;
-    // Runs on real files are so slow that a test would time out while a failure is shrunk.
-    const get = (start: object, key: string | symbol): unknown => {
-      if (key === "directory") this.#maxAttempts = options.maxAttempts ?? 50;
-      return Reflect.get(start, key);
-    };
-    this.#machine = Object.create(options, {
-      machine: { value: (start: MachineStart) => options.machine(new Proxy<MachineStart>(start, { get })) },
-    });
-    this.#maxAttempts = options.maxAttempts ?? 500;
-    this.#signal = options.signal;
+    this.commands = new CommandShrinker(options.commands);
+    this.#options = options;
+  }
+
+  /** Runs on real files are so slow that a test would time out while a failure is shrunk. */
+  get #maxAttempts(): number {
+    return this.#options.maxAttempts ?? (this.#usesDirectory ? 50 : 500);
   }
 
   /**
@@ -180,25 +207,60 @@ class Search {
    * schedule, so that fast-check finishes quickly.
    */
   async passes(schedule: Schedule): Promise<boolean> {
-    if (this.thrown !== undefined) return true;
-    if (this.#signal?.aborted === true || (this.found !== undefined && this.attempts >= this.#maxAttempts)) {
+    if (this.thrown !== undefined || this.#isShrunk) return true;
+    const isFirst = this.found === undefined;
+    if (this.#options.signal?.aborted || (!isFirst && this.attempts >= this.#maxAttempts)) {
       this.wasStopped = true;
       return true;
     }
-    if (this.found === undefined) this.runsUntilFound += 1;
+    if (isFirst) this.runsUntilFound += 1;
     else this.attempts += 1;
+    const isFailing = await this.#keeps(schedule);
+    if (isFirst && isFailing) await this.#shrinkCommands();
+    this.commands.contexts.clear();
+    return !isFailing;
+  }
+
+  /** Runs the schedule, and keeps it if it fails like the earlier ones. */
+  async #keeps(schedule: Schedule): Promise<boolean> {
     const result = await this.#attempt(schedule);
     const violation = result?.violations[0];
-    if (result === undefined || violation === undefined) return true;
-    if (this.found !== undefined && this.found.violation.invariant !== violation.invariant) return true;
+    if (result === undefined || violation === undefined) return false;
+    if (this.found !== undefined && this.found.violation.invariant !== violation.invariant) return false;
     this.found = { schedule: cutAfter(result.schedule, violation), violation };
-    return false;
+    return true;
+  }
+
+  /** Shrinks the applied commands, if they fail alone. A healthy cluster must confirm the result. */
+  async #shrinkCommands(): Promise<void> {
+    const { schedule, violation } = this.found as NonNullable<Search["found"]>;
+    const { entries, needsRun, usesDirectory } = (this.runOf.get(violation) as MachineRun).instances;
+    let attempts = 0;
+    const { signal } = this.#options;
+    const mayGoOn = (): boolean => attempts < attemptsPerRun * this.#maxAttempts && !signal?.aborted;
+    const fails = async (list: readonly unknown[]): Promise<boolean> => {
+      if (!mayGoOn()) return false;
+      // The signal can abort only between turns of the event loop.
+      if (++attempts % attemptsPerRun === 0) await new Promise((resolve) => timers.setImmediate(resolve));
+      return violatedBy(this.#options, list) === violation.invariant;
+    };
+    const applied = entries.map(({ command }) => command);
+    if (needsRun || usesDirectory || !(await fails(applied))) return;
+    // The commands begin after the first election, so that no retry reorders them.
+    const operations = (await this.commands.smallest(applied, fails)).map((command, at) => ({
+      atMs: 1_000 + 10 * at,
+      operation: { kind: "command", client: 0, command, timeoutMs: 1_000 } as const,
+    }));
+    const calm = { nodes: Math.min(...this.#nodes), profile: healthyProfile, faults: [], operations };
+    this.#isShrunk = await this.#keeps({ ...schedule, ...calm, durationMs: 2_000 + 10 * operations.length });
+    this.attempts += this.#isShrunk ? attempts : 1;
+    this.wasStopped = this.#isShrunk && !mayGoOn();
   }
 
   /** Shrinks the counterexample further with the remaining attempts. */
   async minimize(): Promise<void> {
     const left = this.#maxAttempts - this.attempts;
-    if (this.found === undefined || this.thrown !== undefined || this.wasStopped || left < 2) return;
+    if (!this.found || this.thrown || this.wasStopped || this.#isShrunk || left < 2) return;
     const fails = async (schedule: Schedule): Promise<Violation | undefined> => {
       if (this.thrown !== undefined || !this.#nodes.includes(schedule.nodes)) return undefined;
       return (await this.#attempt(schedule))?.violations[0];
@@ -207,7 +269,7 @@ class Search {
       maxRuns: left,
       maxMs: Infinity,
       maxSeeds: seedsForEach,
-      signal: this.#signal,
+      signal: this.#options.signal,
     });
     // `small` is undefined if the failure did not occur again. `CounterexampleError` reports such unrepeatable cases.
     this.attempts += small?.runs ?? 1;
@@ -216,25 +278,30 @@ class Search {
     this.wasStopped = !small.isComplete;
   }
 
-  async run(schedule: Schedule): Promise<SimulationResult> {
-    const result = await simulate({ schedule, machine: this.#machine, keptLines: 1 });
+  async run(schedule: Schedule): Promise<MachineRun> {
+    const result = await simulateMachine({ schedule, keptLines: 1 }, this.#options);
+    if (result.violations[0] !== undefined) this.runOf.set(result.violations[0], result);
+    for (const { fault } of result.schedule.faults) {
+      const hasNoPath = "cuts" in fault ? fault.cuts.length === 0 : "to" in fault && fault.from === fault.to;
+      if (!hasNoPath) this.#faultsByKind[fault.kind] = (this.#faultsByKind[fault.kind] ?? 0) + 1;
+    }
+    this.#usesDirectory ||= result.instances.usesDirectory;
     this.#events += result.events;
     this.#acknowledged += result.stats.acknowledged;
     this.#hasChangedState ||= result.probes.has(stateChangedProbe);
     return result;
   }
 
-  #attempt(schedule: Schedule): Promise<SimulationResult | undefined> {
+  #attempt(schedule: Schedule): Promise<MachineRun | undefined> {
     return this.run(schedule).catch((error: unknown) => {
       this.thrown = { error };
       return undefined;
     });
   }
 
-  report(): SafetyReport {
+  report(): Omit<SafetyReport, "untestedQueries"> {
     const { runsUntilFound } = this;
     const acknowledged = this.#acknowledged;
-    const events = this.#events;
     if (acknowledged === 0 && runsUntilFound > 1) {
       throw invalidArgument(
         `No command succeeded in ${runsUntilFound} runs, so nothing was tested. ` +
@@ -248,7 +315,7 @@ class Search {
           "Also check that commands generates single valid commands, not arrays of them.",
       );
     }
-    return { runs: runsUntilFound, events, acknowledged };
+    return { runs: runsUntilFound, events: this.#events, acknowledged, faultsByKind: this.#faultsByKind };
   }
 }
 
@@ -277,7 +344,7 @@ export interface SearchOptions<Command> {
   readonly maxCommands?: number;
   /** The maximum number of faults per run. Default: 6. */
   readonly maxFaults?: number;
-  /** The fault kinds to inject. Default: all that need no autopilot or client connections. */
+  /** The fault kinds to inject. Each must occur. Default: any that need no autopilot or client connections. */
   readonly faults?: readonly FaultKind[];
   /** The maximum number of runs spent shrinking. Default: 500, or 50 if the machine uses `directory`. */
   readonly maxAttempts?: number;
@@ -288,15 +355,9 @@ export interface SearchOptions<Command> {
   readonly signal?: AbortSignal;
 }
 
-export interface ResolvedSafetyOptions extends ScheduleConstraints {
-  readonly runs: number;
-  readonly seed: number;
-  readonly path: string | undefined;
-}
-
 type Defaulted = "nodes" | "runs" | "seed" | "durationMs" | "maxCommands" | "maxFaults" | "faults";
 
-const safetyOptions: OptionSet<SafetyOptions<unknown, StateMachine<unknown>>, Defaulted> = optionSet({
+const safetyOptions: OptionSet<AnySafetyOptions, Defaulted> = optionSet({
   machine: required(callback),
   state: required(callback),
   commands: required(arbitrary),
@@ -319,20 +380,3 @@ const safetyOptions: OptionSet<SafetyOptions<unknown, StateMachine<unknown>>, De
   maxAttempts: integer(0, 1_000_000),
   signal: abortSignal,
 });
-
-/** Applies defaults. Throws `INVALID_ARGUMENT` if an option is invalid. */
-function resolveSafetyOptions(options: object): ResolvedSafetyOptions {
-  const parsed = parseOptions(safetyOptions, options, "this call");
-  const {
-    commands,
-    durationMs,
-    faults,
-    maxFaults,
-    maxCommands: maxOperations,
-    nodes,
-    path,
-    runs,
-    seed,
-  } = parsed;
-  return Object.freeze({ commands, durationMs, faults, maxFaults, maxOperations, nodes, path, runs, seed });
-}

@@ -9,14 +9,18 @@ import {
   type WorkloadEvent,
 } from "@quorate/sim-cluster";
 import { counted } from "../story/story.ts";
-import { formatCommand, formatValue } from "./instances.ts";
+import { type AppliedEntry, formatCommand, formatValue } from "./instances.ts";
 
 /** The smallest failing case that was found. */
 export interface Counterexample {
   /** The faults and commands up to the violation. */
   readonly schedule: Schedule;
   readonly violation: Violation;
-  /** The commands that clients sent again, and where each copy was applied. */
+  /** The commands in the order of the log, which can differ from the order in which they were sent. */
+  readonly applied: readonly AppliedEntry[];
+  /** The snapshots that nodes began to restore. */
+  readonly restores: readonly Omit<AppliedEntry, "command">[];
+  /** The commands that clients sent again. */
   readonly retries: readonly WorkloadEvent[];
   /** The seed of the search. To replay the case, call `checkSafety({ ...options, seed, path })`. */
   readonly seed: number;
@@ -26,7 +30,7 @@ export interface Counterexample {
   readonly isReplay: boolean;
   /** The number of runs until the first failure. */
   readonly runs: number;
-  /** The number of runs that were spent on shrinking the case. */
+  /** The number of smaller cases that were tried, with or without a cluster. */
   readonly attempts: number;
   /** False if `maxAttempts` or the signal stopped the shrinking early. */
   readonly isSmallest: boolean;
@@ -92,23 +96,34 @@ const unrepeatable =
   "The same case passed when it was run again: the machine shares state between runs, or does not await its I/O. " +
   "Keep persistent state in `disk` or `directory`, which are reset for each run.";
 
-/** Lists faults, commands and retries in time order. */
-function eventLines({ retries, schedule, violation }: Counterexample): readonly string[] {
+/** Lists the events in time order. A command appears when it is first applied, or else when it is sent. */
+function eventLines({ applied, restores, retries, schedule, violation }: Counterexample): readonly string[] {
   const { faults, operations = [] } = schedule;
+  const unmatched = applied.map(({ command }) => formatCommand(command));
   const events = [
-    ...faults.map(({ atMs, fault }) => ({ atMs, what: describeFault(fault) })),
-    ...operations.map(({ atMs, operation }) => ({
+    ...faults.map(({ atMs, fault }) => ({ atMs, message: describeFault(fault) })),
+    ...operations.flatMap(({ atMs, operation }) => {
+      if (operation.kind !== "command") return { atMs, message: formatValue(operation) };
+      const text = formatCommand(operation.command);
+      const at = unmatched.indexOf(text);
+      if (at < 0) return { atMs, message: `client ${operation.client} sends ${text}, which is not applied` };
+      unmatched.splice(at, 1);
+      return [];
+    }),
+    ...retries,
+    ...applied.map(({ atMs, command, index, node }) => ({
       atMs,
-      what:
-        operation.kind === "command"
-          ? `client ${operation.client} sends ${formatCommand(operation.command)}`
-          : formatValue(operation),
+      message: `${node} applies ${formatCommand(command)} as entry ${index}`,
     })),
-    ...retries
-      .filter(({ atMs }) => atMs <= violation.atMs)
-      .map(({ atMs, message }) => ({ atMs, what: message })),
+    ...restores.map(({ atMs, index, node }) => ({
+      atMs,
+      message: `${node} restores the snapshot of entry ${index}`,
+    })),
   ];
-  return events.toSorted((one, other) => one.atMs - other.atMs).map(({ atMs, what }) => line(atMs, what));
+  return events
+    .filter(({ atMs }) => atMs <= violation.atMs)
+    .sort((one, other) => one.atMs - other.atMs)
+    .map(({ atMs, message }) => line(atMs, message));
 }
 
 function linkLines({ profile, seed }: Schedule): readonly string[] {

@@ -9,22 +9,28 @@ import {
   type AnyMachineUnderTest,
   requireSynchronous,
 } from "@quorate/sim-cluster";
+import { QueryCheck } from "./queries.ts";
 
-/** Wraps a `DefinitionUnderTest` in a `MachineUnderTest`. Returns `subject` unchanged if it is not a definition. */
-export function underTest(subject: AnyMachineUnderTest | AnyDefinitionUnderTest): AnyMachineUnderTest {
-  if (typeof subject?.machine !== "object" || "state" in subject) return subject as AnyMachineUnderTest;
+/** Wraps a `DefinitionUnderTest` in a `MachineUnderTest`. Returns `given` unchanged if it is not a definition. */
+export function underTest(
+  given: AnyMachineUnderTest | AnyDefinitionUnderTest,
+  untestedQueries: Set<string> = new Set(),
+): AnyMachineUnderTest {
+  if (typeof given?.machine !== "object" || "state" in given) return given as AnyMachineUnderTest;
+  const { queryArguments, ...subject } = given;
   if (subject.invariant !== undefined) parseValue(callback, subject.invariant, "invariant");
   if (Reflect.get(subject, "encode") !== undefined) {
     throw invalidArgument("Omit encode, because the commands of a machine definition are JSON");
   }
   const { definition } = runnerOf(subject.machine);
+  const queries = new QueryCheck(definition, queryArguments, untestedQueries);
   return {
     ...subject,
-    machine: ({ node }) => new DefinedMachine(new MachineRunner(definition), node === "n1"),
+    machine: ({ node }) => new DefinedMachine(new MachineRunner(definition), queries, node === "n1"),
     state: ({ runner }: DefinedMachine) => runner.state,
     encode: (command) => encodeMachineValue(command, "command"),
     invariant: ({ runner }: DefinedMachine, applied) =>
-      requireSynchronous(subject.invariant?.(runner.state, applied), "The invariant"),
+      requireSynchronous(given.invariant?.(runner.state, applied), "The invariant"),
   };
 }
 
@@ -39,16 +45,18 @@ function runnerOf(definition: AnyDefinitionUnderTest["machine"]): MachineRunner 
   }
 }
 
-class DefinedMachine {
+export class DefinedMachine {
   readonly runner: MachineRunner;
+  readonly queryMistake: () => string | undefined;
   /**
    * If true, this replica saves and reloads its state after every command. If saving loses data, this replica diverges
    * from the others, which exposes the bug.
    */
   readonly #reloads: boolean;
 
-  constructor(runner: MachineRunner, reloads: boolean) {
+  constructor(runner: MachineRunner, queries: QueryCheck, reloads: boolean) {
     this.runner = runner;
+    this.queryMistake = () => queries.mistakeIn(runner.state);
     this.#reloads = reloads;
   }
 

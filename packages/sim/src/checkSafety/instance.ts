@@ -22,11 +22,13 @@ import {
   type InvariantName,
   type MachineStorage,
   type SimulatedProcess,
+  verdictOf,
   type WritingMethod,
 } from "@quorate/sim-cluster";
 import type { DeterministicRandom } from "@quorate/sim-cluster/random";
 import { inRealTime } from "../nodejs/runtime/context.ts";
 import { type Call, MachineCalls } from "./calls.ts";
+import { DefinedMachine } from "./definitionUnderTest.ts";
 import { detectNondeterminism } from "./determinism.ts";
 import { type CheckedInstances, formatValue } from "./instances.ts";
 
@@ -75,10 +77,11 @@ export class CheckedInstance {
   /** Creates the machine, and returns its stand-in for the adapter. */
   open(start: number, isRestoring: boolean): Promise<StateMachine<unknown>> {
     return this.#step(async () => {
+      const instances = this.#instances;
       const storage = this.#storage;
       const disk = storage.openDisk(this.#process, (write) => this.#wrote(write));
-      const machine: StateMachine<unknown> = await this.#call("machine()", () =>
-        this.#instances.subject.machine({
+      const create = () =>
+        instances.subject.machine({
           node: this.#process.name,
           start,
           get disk() {
@@ -86,11 +89,15 @@ export class CheckedInstance {
             return disk;
           },
           get directory() {
+            instances.usesDirectory = true;
             return storage.directory;
           },
-        }),
+        });
+      const machine: StateMachine<unknown> = await this.#call("machine()", () =>
+        this.#noteAsync(detectNondeterminism(create, () => (instances.needsRun = true))),
       );
       this.#machine = machine;
+      instances.needsRun ||= disposerOf(machine) !== undefined;
       storage.hasSnapshots = machine?.snapshot !== undefined;
       if (machine?.lastApplied === undefined) await this.#lastApplied();
       let positionReads = 0;
@@ -125,6 +132,11 @@ export class CheckedInstance {
         void world.scheduler.schedule(this.#random.exponential(meanCallMs), process, () => resolve(value));
       world.scheduler.schedule(0, process, () => world.hold(() => work().then(deliver, ignoreReported)));
     });
+  }
+
+  #noteAsync<T>(returned: T): T {
+    this.#instances.needsRun ||= isThenable(returned);
+    return returned;
   }
 
   #call<T>(name: string, work: () => T | PromiseLike<T>, invariant?: InvariantName): Promise<T> {
@@ -245,22 +257,26 @@ export class CheckedInstance {
     const { name: node } = this.#process;
     const where = this.#instances.describe(entry);
     const used: string[] = [];
+    this.#instances.applying(node, entry);
     const result = await this.#change("apply", `apply() of ${where}`, () => {
       const apply = (): unknown => this.#machine?.apply({ ...entry, data: Buffer.from(entry.data) });
       const returned = detectNondeterminism(apply, (name) => used.push(name));
       // An asynchronous store may use timers and clocks, so only its results are compared.
       if (isThenable(returned)) used.length = 0;
-      return returned;
+      return this.#noteAsync(returned);
     });
     if (used.length > 0) {
       history.fail("determinism", `${node} calls ${used[0]} while it applies entry ${entry.index}`);
     }
     this.#instances.applied(node, entry, formatValue(result), this.state);
+    const mistake = this.#machine instanceof DefinedMachine ? this.#machine.queryMistake() : undefined;
+    if (mistake !== undefined) this.#fail("machine queries", `after ${where}, ${mistake}`);
     if (subject.invariant === undefined) return result;
     const commands = this.#instances.commandsUpTo(entry.index);
     const applied = { command: commands.at(-1), result, index: entry.index, node, commands };
-    const check = (): unknown => subject.invariant?.(this.#machine, applied);
-    if ((await this.#call(`invariant() after ${where}`, check, "machine invariant")) === false) {
+    const check = (): unknown => this.#noteAsync(subject.invariant?.(this.#machine, applied));
+    const returned = await this.#call(`invariant() after ${where}`, check, "machine invariant");
+    if (verdictOf(returned, "The invariant") === false) {
       history.fail("machine invariant", `${node}, after ${where}, in the state ${this.state}`);
     }
     return result;
@@ -333,6 +349,8 @@ export class CheckedInstance {
   async #restore(content: Buffer, { index }: RestoreContext): Promise<void> {
     const before = this.state;
     const name = `restore() at entry ${index}`;
+    const { history, restores } = this.#instances;
+    restores.push({ index, node: this.#process.name, atMs: history.scheduler.nowMs });
     const source = Readable.from(slowly(cut(content, this.#random)), { objectMode: false, highWaterMark: 1 });
     const context = { index, signal: this.#ending.signal };
     await this.#change("restore", name, () => {
@@ -352,15 +370,19 @@ export class CheckedInstance {
   async #dispose(): Promise<void> {
     // Cancelling would not stop the source of a pipe, which would then fail unhandled when its file is removed.
     if (this.#snapshotting !== undefined) await this.#calls.advance(this.#snapshotting.call);
-    const machine = propertiesOf(this.#machine);
     await this.#call("close()", () => {
       this.#ending.abort();
-      const dispose = machine[Symbol.asyncDispose] ?? machine[Symbol.dispose] ?? machine.close;
+      const dispose = disposerOf(this.#machine);
       this.#storage.isLeftOpen = this.#storage.usesDirectory && dispose === undefined;
-      return typeof dispose === "function" ? dispose.call(machine) : undefined;
+      return typeof dispose === "function" ? dispose.call(this.#machine) : undefined;
     });
     if (this.#files !== undefined) this.#storage.revertFiles(this.#files);
   }
+}
+
+function disposerOf(machine: unknown): unknown {
+  const members = propertiesOf(machine);
+  return members[Symbol.asyncDispose] ?? members[Symbol.dispose] ?? members.close;
 }
 
 function ignoreReported(error: unknown): void {

@@ -4,7 +4,7 @@
  */
 
 import { inspect } from "node:util";
-import { invalidArgument } from "@quorate/base";
+import { requireFunction } from "@quorate/base";
 import type { CommandEntry } from "@quorate/node/raftMachine";
 import { type AnyMachineUnderTest, type History, hashBytes, type World } from "@quorate/sim-cluster";
 import { withoutPrototypes } from "@quorate/sim-cluster/linearizability";
@@ -13,7 +13,6 @@ import { Run } from "../nodejs/runtime/run.ts";
 /** The outcome of an entry on the first node that applied it. */
 interface FirstOutcome {
   readonly by: string;
-  readonly atMs: number;
   readonly result: string;
   readonly state: string;
   /** The command's bytes as a map key. */
@@ -21,9 +20,10 @@ interface FirstOutcome {
 }
 
 /** Where and when a command was first applied. */
-export interface AppliedAt {
+export interface AppliedEntry {
+  readonly command: unknown;
   readonly index: number;
-  readonly by: string;
+  readonly node: string;
   readonly atMs: number;
 }
 
@@ -39,6 +39,12 @@ export class CheckedInstances {
   readonly interruptions: Map<string, string> = new Map();
   /** Disposes of the instances whose processes are alive. */
   readonly disposals: Set<() => Promise<void>> = new Set();
+  /** In the order of the log. The last one may have thrown. */
+  readonly entries: AppliedEntry[] = [];
+  readonly restores: Omit<AppliedEntry, "command">[] = [];
+  /** True if the machine is asynchronous or has resources, such as timers, that only a run can manage. */
+  needsRun = false;
+  usesDirectory = false;
   /** The hashes of the snapshots during which the state changed. */
   readonly #overlaps = new Set<number>();
   /** The original commands, keyed by their encoded bytes. */
@@ -49,10 +55,9 @@ export class CheckedInstances {
   #initial: Pick<FirstOutcome, "by" | "state"> | undefined;
 
   constructor(subject: AnyMachineUnderTest, world: World, history: History) {
-    requireFunction("machine", subject.machine);
-    requireFunction("state", subject.state);
-    for (const name of ["encode", "invariant"] as const) {
-      if (subject[name] !== undefined) requireFunction(name, subject[name]);
+    for (const name of ["machine", "state", "encode", "invariant"] as const) {
+      const isOmitted = subject[name] === undefined && (name === "encode" || name === "invariant");
+      if (!isOmitted) requireFunction(subject[name], `machine.${name}`);
     }
     this.subject = subject;
     this.history = history;
@@ -60,7 +65,7 @@ export class CheckedInstances {
   }
 
   encode(command: unknown): Uint8Array {
-    const bytes = this.subject.encode?.(command) ?? encodeAsJson(command);
+    const bytes = encodeCommand(this.subject, command);
     this.#sent.set(keyOf(bytes), command);
     return bytes;
   }
@@ -75,12 +80,9 @@ export class CheckedInstances {
     return this.#seen[index - 1]?.command === keyOf(bytes);
   }
 
-  /** Returns the applied entries that contain these bytes. */
-  entriesOf(bytes: Uint8Array): readonly AppliedAt[] {
-    const key = keyOf(bytes);
-    return this.#seen.flatMap(({ atMs, by, command }, at) =>
-      command === key ? [{ index: at + 1, by, atMs }] : [],
-    );
+  applying(node: string, { data, index }: CommandEntry): void {
+    if (index <= (this.entries.at(-1)?.index ?? 0)) return;
+    this.entries.push({ command: this.sentAs(data), index, node, atMs: this.history.scheduler.nowMs });
   }
 
   commandsUpTo(index: number): readonly unknown[] {
@@ -153,7 +155,7 @@ export class CheckedInstances {
     const first = this.#seen[entry.index - 1];
     if (first === undefined) {
       if (state !== this.#initial?.state) history.probe(stateChangedProbe);
-      this.#seen[entry.index - 1] = { by: node, atMs: history.scheduler.nowMs, result, state, command };
+      this.#seen[entry.index - 1] = { by: node, result, state, command };
       return;
     }
     const where = this.describe(entry);
@@ -186,18 +188,10 @@ export function formatCommand(command: unknown): string {
   return withoutPrototypes(formatValue(command));
 }
 
-function requireFunction(name: string, value: unknown): void {
-  if (typeof value === "function") return;
-  throw invalidArgument(
-    `machine.${name} must be a function, but is ${inspect(value)}. See MachineUnderTest.`,
-  );
-}
-
 function keyOf({ buffer, byteLength, byteOffset }: Uint8Array): string {
   return Buffer.from(buffer, byteOffset, byteLength).toString("latin1");
 }
 
-function encodeAsJson(command: unknown): Uint8Array {
-  const text = JSON.stringify(command);
-  return new TextEncoder().encode(text ?? "null");
+export function encodeCommand(subject: AnyMachineUnderTest, command: unknown): Uint8Array {
+  return subject.encode?.(command) ?? new TextEncoder().encode(JSON.stringify(command) ?? "null");
 }

@@ -28,8 +28,17 @@ import { CommandWorkload } from "./workload.ts";
 /** Runs one simulation from a seed or a schedule. Throws `INVALID_ARGUMENT` if an option is invalid. */
 export async function simulate(options: SimulationOptions | ReplayOptions): Promise<SimulationResult> {
   if (options?.machine === undefined) return simulateCluster(options);
-  const settings = resolveSettings(options);
-  const machine = underTest(options.machine);
+  const { instances: _, ...result } = await simulateMachine(options, underTest(options.machine));
+  return result;
+}
+
+export type MachineRun = SimulationResult & { readonly instances: CheckedInstances };
+
+export async function simulateMachine(
+  options: SimulationOptions | ReplayOptions,
+  machine: AnyMachineUnderTest,
+): Promise<MachineRun> {
+  const settings = resolveSettings({ ...options, machine });
   if (settings.layer === "store") {
     throw invalidArgument(
       'A custom state machine requires the layer "raft", not "store". Omit layer, or set it to "raft".',
@@ -43,7 +52,7 @@ export async function simulate(options: SimulationOptions | ReplayOptions): Prom
   const simulation = { ...stage, workload: new CommandWorkload(cluster, machine, instances) };
   const restoreGlobals = virtualizeGlobals(socketReplacements, false);
   try {
-    return await runPhases(simulation, settings);
+    return { ...(await runPhases(simulation, settings)), instances };
   } finally {
     for (const dispose of instances.disposals) world.hold(dispose);
     for (const host of cluster.hosts) world.hold(() => host.machineStorage.wipe());

@@ -27,13 +27,6 @@ type CommandOutcome =
   /** `failed` means that the command had no effect. */
   | { readonly kind: "failed" | "unknown"; readonly reason: string };
 
-/** One attempt to send a command. `isRetry` is true if an earlier attempt had an unknown outcome. */
-interface Copy {
-  readonly atMs: number;
-  readonly node: string;
-  readonly isRetry: boolean;
-}
-
 const pauseMs = 50;
 
 export class CommandWorkload implements Workload {
@@ -43,12 +36,7 @@ export class CommandWorkload implements Workload {
   readonly #subject: AnyMachineUnderTest;
   readonly #instances: CheckedInstances;
   readonly #recorder = new OperationRecorder<unknown, unknown>();
-  /** The commands that were resent after an unknown outcome. */
-  readonly #repeated: {
-    readonly client: number;
-    readonly data: Uint8Array;
-    readonly copies: Copy[];
-  }[] = [];
+  readonly #retries = new Set<WorkloadEvent>();
   #acknowledgedIndex = 0;
 
   constructor(cluster: SimulatedCluster, subject: AnyMachineUnderTest, instances: CheckedInstances) {
@@ -96,22 +84,7 @@ export class CommandWorkload implements Workload {
   }
 
   retries(): readonly WorkloadEvent[] {
-    return this.#repeated.flatMap(({ client, copies, data }) => {
-      const command = formatCommand(this.#instances.sentAs(data));
-      const entries = this.#instances.entriesOf(data);
-      return [
-        ...copies.map(({ atMs, isRetry, node }) => ({
-          atMs,
-          message: isRetry
-            ? `client ${client} resends ${command} to ${node} after an unknown outcome`
-            : `${command} goes to ${node}`,
-        })),
-        ...entries.map(({ atMs, by, index }) => ({
-          atMs,
-          message: `${command} is applied as entry ${index}, first on node ${by}`,
-        })),
-      ];
-    });
+    return [...this.#retries];
   }
 
   async #deliver({ client, command, timeoutMs }: Command, data: Uint8Array): Promise<void> {
@@ -119,20 +92,13 @@ export class CommandWorkload implements Workload {
     const open = this.#recorder.call(`${client}`, command);
     const ended = trace.observer?.operated(`client ${client}`, "write", formatCommand(command));
     const untilMs = scheduler.nowMs + timeoutMs;
-    const copies: Copy[] = [];
     let uncertain: CommandOutcome | undefined;
     let response: CommandOutcome;
     for (let retries = this.#subject.retries ?? 0; ; ) {
       const host = this.#presumedLeader(client);
-      const node = host?.name ?? "nobody";
-      copies.push({ atMs: scheduler.nowMs, node, isRetry: uncertain !== undefined });
-      if (
-        copies.length > 1 &&
-        uncertain !== undefined &&
-        !this.#repeated.some((it) => it.copies === copies)
-      ) {
-        this.#repeated.push({ client, data, copies });
-      }
+      const message = `client ${client} resends ${formatCommand(command)} to ${host?.name} after an unknown outcome`;
+      const retry = { atMs: scheduler.nowMs, message };
+      if (uncertain !== undefined) this.#retries.add(retry);
       response = await this.#request(host, client, command, data, untilMs - scheduler.nowMs);
       if (response.kind === "ok") {
         this.stats.acknowledged += 1;
@@ -142,7 +108,7 @@ export class CommandWorkload implements Workload {
       }
       trace.note(`c${client}`, `${formatCommand(command)} ${response.kind}: ${response.reason}`);
       // A definite failure cannot cause a duplicate, so `retries()` does not list that attempt.
-      if (response.kind === "failed") copies.pop();
+      if (response.kind === "failed") this.#retries.delete(retry);
       if (response.kind === "unknown") {
         uncertain = response;
         retries -= 1;
