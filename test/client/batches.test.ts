@@ -116,6 +116,24 @@ it("leaves a call that timed out with the outcome none out of later attempts", a
   expect(await exists("a")).toBe(false);
 });
 
+it("does not report the final refusal of one call to another call that times out", async () => {
+  let writes = 0;
+  node.handler = ({ body }, respond) => {
+    if (body.kind !== "execute") return respond();
+    return ++writes === 1 ? failed("UPGRADE_PENDING", { retryable: true }) : "silence";
+  };
+  const refused = errorFrom(cluster.kv.deleteRange({ prefix: "a" }));
+  // These writes fill the connection, so that the last one is never sent.
+  const large = [1, 2, 3].map(() =>
+    errorFrom(cluster.kv.put("b", new Uint8Array(1_000_000), { timeoutMs: 200 })),
+  );
+  const calls = Promise.all([refused, errorFrom(cluster.kv.put("c", 1, { timeoutMs: 100 })), ...large]);
+  expect((await advance(nodes.clock, 1_000, calls)).slice(0, 2)).toMatchObject([
+    { code: "UPGRADE_PENDING" },
+    { code: "TIMED_OUT", outcome: "none" },
+  ]);
+});
+
 it("reports the outcome unknown to a call that gives up in flight, and completes the others", async () => {
   const controller = new AbortController();
   onNextWrite(async (respond) => {

@@ -293,7 +293,8 @@ export class CommandStream {
   #conclude(calls: readonly Call[], attempt: Attempt, connection: Connection): void {
     if (attempt.kind !== "answered" || attempt.body.kind === "failed") {
       const failure = this.#retrier.failureOf(attempt, "leader", connection, this.#retrier.counts.writes);
-      this.#lastFailure = isTransient(failure) ? failure : undefined;
+      // A final failure ends its own calls, so it cannot be the reason why another call times out.
+      this.#lastFailure = isTransient(failure) && !isFinal(failure) ? failure : undefined;
       for (const call of calls) this.#refused(call, failure);
       return;
     }
