@@ -1,12 +1,12 @@
 /** The checkers for locks and elections: mutual exclusion, rising fencing tokens and fenced writes. */
 
+import type { CheckResult, History, Step } from "../history.ts";
 import {
   type FencedInput,
   type FencedOutput,
   type FencedState,
   fencedResourceModel,
-} from "@quorate/sim-cluster/linearizability";
-import type { CheckResult, History, Step } from "../history.ts";
+} from "../models/fencedResource.ts";
 import { checkLinearizable, type Specification } from "./linearizable.ts";
 import {
   eventsOf,

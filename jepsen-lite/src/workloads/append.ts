@@ -2,10 +2,11 @@
  * Transactions that read and append to lists, in the format of Elle's list-append test. Each transaction uses one
  * group of lists. If the group is linearizable as a single object, the transactions are strictly serializable.
  */
-import { appendListModel, type ListValue, noResponse } from "@quorate/sim-cluster/linearizability";
+import { noResponse } from "@quorate/sim-cluster/linearizability";
 import type { Cluster } from "quorate";
 import { checkLinearizable, RotatingKey, type Specification } from "../checkers/linearizable.ts";
 import { isOk, operationsOf } from "../checkers/operations.ts";
+import { appendListModel, type ListValue } from "../models/appendList.ts";
 import { type Completion, uniqueValues, type Workload } from "../workload.ts";
 
 type Action = ["append", key: number, value: number] | ["r", key: number, values: number[] | null];

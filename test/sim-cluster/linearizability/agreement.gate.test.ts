@@ -21,7 +21,6 @@ import {
   appendList,
   fencedResource,
   keyValue,
-  lock,
   plainRegister,
   type Subject,
   sessionCounter,
@@ -109,6 +108,5 @@ agreeOn("register", plainRegister);
 agreeOn("register with versions", versionedRegister);
 agreeOn("list", appendList);
 agreeOn("counter", sessionCounter);
-agreeOn("lock", lock);
 agreeOn("fenced resource", fencedResource);
 agreeOn("key-value store", keyValue);

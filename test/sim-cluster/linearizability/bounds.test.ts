@@ -1,17 +1,22 @@
 import {
   assertLinearizable,
   checkLinearizability,
+  type Model,
   type Operation,
   type RegisterInput,
   type RegisterOutput,
+  type RegisterState,
   registerModel,
 } from "@quorate/sim";
-import { perKey } from "@quorate/sim-cluster/linearizability";
 import { describe, expect, it } from "vitest";
 
-type KeyedOperation = Operation<RegisterInput & { readonly key: string }, RegisterOutput>;
+type KeyedInput = RegisterInput & { readonly key: string };
+type KeyedOperation = Operation<KeyedInput, RegisterOutput>;
 
-const registers = perKey(registerModel());
+const registers: Model<RegisterState, KeyedInput, RegisterOutput> = {
+  ...registerModel(),
+  objectOf: ({ key }) => key,
+};
 
 function put(key: string, value: number, calledAt: number, at: number | undefined): KeyedOperation {
   const end =

@@ -5,7 +5,6 @@ import {
   type RegisterInput,
   type RegisterOutput,
 } from "@quorate/sim";
-import { perKey } from "@quorate/sim-cluster/linearizability";
 import type { OperationEnd } from "../../../packages/sim-cluster/src/linearizability/operation.ts";
 
 /** A call that ends now, at line `at`. */
@@ -48,7 +47,7 @@ export type TextInput =
   | { readonly kind: "put" | "append"; readonly key: string; readonly text: string };
 
 /** One string per key, initially empty. Only a get returns a value. */
-export const textStore: Model<string, TextInput, string | null> = perKey({
+export const textStore: Model<string, TextInput, string | null> = {
   name: "text",
   initial: "",
   step(state: string, input: TextInput, output) {
@@ -57,7 +56,8 @@ export const textStore: Model<string, TextInput, string | null> = perKey({
   },
   key: (state: string) => state,
   isRead: (input: TextInput) => input.kind === "get",
-});
+  objectOf: (input: TextInput) => input.key,
+};
 
 /**
  * Parses a key-value history with one EDN map per line. Supports only keywords, integers, strings and `nil`.

@@ -1,11 +1,7 @@
+import { appendListModel } from "@quorate/jepsen-lite/models/appendList";
+import { fencedResourceModel } from "@quorate/jepsen-lite/models/fencedResource";
 import { keyValueModel, type Model, type NoResponse, noResponse, registerModel } from "@quorate/sim";
-import {
-  appendListModel,
-  fencedResourceModel,
-  lockModel,
-  perKey,
-  sessionCounterModel,
-} from "@quorate/sim-cluster/linearizability";
+import { sessionCounterModel } from "@quorate/sim-cluster/linearizability";
 import { describe, expect, it } from "vitest";
 
 /** Returns the final state, or `undefined` if any step is illegal. */
@@ -58,58 +54,6 @@ describe("the register", () => {
   it("distinguishes the number 1 from the string 1", () => {
     expect(model.key({ value: 1, version: 1 })).not.toBe(model.key({ value: "1", version: 1 }));
     expect(model.key({ value: null, version: 1 })).not.toBe(model.key({ value: undefined, version: 1 }));
-  });
-});
-
-describe("the lock", () => {
-  const model = lockModel();
-  const granted = (owner: string, token: number) =>
-    [
-      { kind: "acquire", owner },
-      { kind: "granted", token },
-    ] as const;
-  const released = (owner: string, token: number) => [{ kind: "release", owner, token }, done] as const;
-
-  it("has one holder at a time", () => {
-    expect(run(model, granted("a", 1), granted("b", 2))).toBeUndefined();
-    expect(run(model, granted("a", 1), [{ kind: "acquire", owner: "b" }, { kind: "held" }])).toBeDefined();
-    expect(run(model, granted("a", 1), released("a", 1), granted("b", 2))).toBeDefined();
-  });
-
-  it("is granted again after the lease expires", () => {
-    expect(
-      run(model, granted("a", 1), [{ kind: "expire", owner: "a" }, noResponse], granted("b", 2)),
-    ).toBeDefined();
-    expect(
-      run(model, granted("a", 1), [{ kind: "expire", owner: "b" }, noResponse], granted("b", 2)),
-    ).toBeUndefined();
-  });
-
-  it("requires increasing tokens", () => {
-    expect(run(model, granted("a", 5), released("a", 5), granted("b", 5))).toBeUndefined();
-    expect(run(model, granted("a", 5), released("a", 5), granted("a", 4))).toBeUndefined();
-  });
-
-  it("rejects a release or keep-alive of an ended grant", () => {
-    const old = { kind: "keepAlive", owner: "a", token: 1 } as const;
-    const again = [granted("a", 1), released("a", 1), granted("a", 2)] as const;
-    expect(run(model, ...again, [old, done])).toBeUndefined();
-    expect(run(model, ...again, [old, { kind: "notHolder" }])).toBeDefined();
-    expect(run(model, ...again, released("a", 1))).toBeUndefined();
-  });
-
-  it("learns the token of a grant whose response was lost", () => {
-    const lost = [{ kind: "acquire", owner: "a" }, noResponse] as const;
-    expect(run(model, granted("b", 3), released("b", 3), lost)).toEqual({
-      highestToken: 4,
-      holder: { owner: "a", token: undefined },
-    });
-    expect(run(model, lost, [{ kind: "keepAlive", owner: "a", token: 7 }, done])).toEqual({
-      highestToken: 7,
-      holder: { owner: "a", token: 7 },
-    });
-    expect(run(model, lost, [{ kind: "release", owner: "a", token: 7 }, noResponse])?.holder).toBeUndefined();
-    expect(run(model, granted("b", 3), released("b", 3), lost, released("a", 3))).toBeUndefined();
   });
 });
 
@@ -178,14 +122,5 @@ describe("the key-value store", () => {
   it("is split by key, except for list", () => {
     expect(model.objectOf?.({ kind: "get", key: "a" })).toBe("a");
     expect(model.objectOf?.({ kind: "list" })).toBeUndefined();
-  });
-});
-
-describe("perKey", () => {
-  it("treats each key as a separate object", () => {
-    const model = perKey(sessionCounterModel());
-    expect(model.objectOf?.({ kind: "read", key: "k" })).toBe("k");
-    expect(model.isRead?.({ kind: "read", key: "k" })).toBe(true);
-    expect(model.step(1, { kind: "increment", key: "k" }, done)).toBe(2);
   });
 });

@@ -2,6 +2,18 @@
 
 import { unreachable } from "@quorate/base";
 import {
+  type AppendListInput,
+  type AppendListOutput,
+  appendListModel,
+  type ListValue,
+} from "@quorate/jepsen-lite/models/appendList";
+import {
+  type FencedInput,
+  type FencedOutput,
+  type FencedState,
+  fencedResourceModel,
+} from "@quorate/jepsen-lite/models/fencedResource";
+import {
   type KeyValueInput,
   type KeyValueOutput,
   keyValueModel,
@@ -12,26 +24,12 @@ import {
   registerModel,
 } from "@quorate/sim";
 import {
-  appendListModel,
   type CounterInput,
   type CounterOutput,
-  type FencedInput,
-  type FencedOutput,
-  type FencedState,
-  fencedResourceModel,
-  type ListValue,
-  type LockInput,
-  type LockOutput,
-  lockModel,
   sessionCounterModel,
 } from "@quorate/sim-cluster/linearizability";
 import fc from "fast-check";
-import type {
-  AppendListInput,
-  AppendListOutput,
-} from "../../../packages/sim-cluster/src/linearizability/models/appendList.ts";
 import type { KeyValueState } from "../../../packages/sim-cluster/src/linearizability/models/keyValue.ts";
-import type { LockState } from "../../../packages/sim-cluster/src/linearizability/models/lock.ts";
 import type { RegisterValue } from "../../../packages/sim-cluster/src/linearizability/models/register.ts";
 
 export interface Subject<S, I, O> {
@@ -130,34 +128,7 @@ export const sessionCounter: Subject<number, CounterInput, CounterOutput> = {
   },
 };
 
-const owner = fc.constantFrom("a", "b");
 const token = fc.integer({ min: 1, max: 4 });
-
-export const lock: Subject<LockState, LockInput, LockOutput> = {
-  model: lockModel(),
-  inputs: fc.oneof(
-    { weight: 3, arbitrary: fc.record({ kind: fc.constant("acquire" as const), owner }) },
-    { weight: 1, arbitrary: fc.record({ kind: fc.constant("keepAlive" as const), owner, token }) },
-    { weight: 2, arbitrary: fc.record({ kind: fc.constant("release" as const), owner, token }) },
-    { weight: 1, arbitrary: fc.record({ kind: fc.constant("expire" as const), owner }) },
-  ),
-  outputs: fc.oneof(
-    fc.record({ kind: fc.constant("granted" as const), token }),
-    fc.record({ kind: fc.constantFrom("held" as const, "done" as const, "notHolder" as const) }),
-  ),
-  respond(state, input) {
-    if (input.kind === "acquire") {
-      return state.holder === undefined
-        ? { kind: "granted", token: state.highestToken + 1 }
-        : { kind: "held" };
-    }
-    if (input.kind === "expire") return { kind: "done" };
-    const { holder, highestToken } = state;
-    const holds =
-      holder?.owner === input.owner && (holder.token ?? Math.max(highestToken, input.token)) === input.token;
-    return { kind: holds ? "done" : "notHolder" };
-  },
-};
 
 export const fencedResource: Subject<FencedState, FencedInput, FencedOutput> = {
   model: fencedResourceModel(),

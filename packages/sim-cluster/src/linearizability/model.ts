@@ -34,19 +34,6 @@ export interface Model<S, I, O> {
   objectOf?(input: I): string | undefined;
 }
 
-/** Returns a model with one independent instance of `model` for each `input.key`. */
-export function perKey<S, I, O>(model: Model<S, I, O>): Model<S, I & { readonly key: string }, O> {
-  requireModel(model);
-  return {
-    name: `${model.name} per key`,
-    initial: model.initial,
-    step: (state, input, output) => model.step(state, input, output),
-    key: (state) => model.key(state),
-    isRead: (input) => model.isRead?.(input) ?? false,
-    objectOf: (input) => input.key,
-  };
-}
-
 export function requireModel(model: unknown): void {
   parseValue(withMethods("step", "key"), model, "The model");
 }

@@ -1,4 +1,4 @@
-import { type Model, noResponse } from "../model.ts";
+import { type Model, noResponse } from "@quorate/sim-cluster/linearizability";
 
 export type FencedValue = string | number;
 
