@@ -13,6 +13,7 @@ import type { DeterministicRandom } from "../environment/random.ts";
 import { errorMessage } from "../environment/trace.ts";
 import type { World } from "../environment/world.ts";
 import type { Checks } from "../invariants/checks.ts";
+import { acceptError } from "../invariants/errors.ts";
 import type { MemberHistory } from "../invariants/history.ts";
 import { ExitChecker } from "./exitChecker.ts";
 import { type JoinPlan, nodeNames, type RunningNode, SimulatedHost } from "./host.ts";
@@ -317,9 +318,9 @@ export class SimulatedCluster {
       .then(
         () => history.probe("membership changed on request"),
         (error: unknown) => {
-          if (error instanceof QuorateError && error.code === "MEMBERSHIP_CHANGE_REJECTED") {
-            history.probe("change refused");
-          }
+          const own = ["INVALID_ARGUMENT", "MEMBERSHIP_CHANGE_REJECTED"] as const;
+          if (!acceptError(history, host.name, error, own)) return;
+          if (error.code === "MEMBERSHIP_CHANGE_REJECTED") history.probe("change refused");
         },
       );
   }
@@ -402,7 +403,10 @@ export class SimulatedCluster {
       ({ leader }) => {
         if (leader !== host.name) history.probe("leadership transferred");
       },
-      () => history.probe("transfer failed"),
+      (error: unknown) => {
+        acceptError(history, host.name, error, ["INVALID_ARGUMENT", "TRANSFER_FAILED"]);
+        history.probe("transfer failed");
+      },
     );
   }
 

@@ -4,7 +4,7 @@
  * are wrappers that report to the invariant checks.
  */
 
-import { type Logger, type Network, QuorateError, type Random, sleep, withTimeout } from "@quorate/base";
+import { type Logger, type Network, type Random, sleep, withTimeout } from "@quorate/base";
 import { defaultThresholds, hashState, type StoreThresholds } from "@quorate/kv/machine";
 import { assembleNode, loadMachines, type NodePorts, resolveAutopilot } from "@quorate/node/internal";
 import {
@@ -27,6 +27,7 @@ import { openDirectory } from "../environment/disk/stores.ts";
 import { addressOf, anyHost } from "../environment/network/network.ts";
 import type { SimulatedProcess } from "../environment/process.ts";
 import type { World } from "../environment/world.ts";
+import { acceptError } from "../invariants/errors.ts";
 import type { History, MemberHistory } from "../invariants/history.ts";
 import type { NodeFactory, SimulatedCluster } from "./cluster.ts";
 import type { JoinPlan, SimulatedHost } from "./host.ts";
@@ -300,7 +301,7 @@ async function requestAdmission(
   const changed = raft.changeMembers([change]).then(
     () => clusterId,
     (error: unknown) => {
-      if (!(error instanceof QuorateError)) throw error;
+      if (!acceptError(cluster.checks.history, member.id, error, ["MEMBERSHIP_CHANGE_REJECTED"])) return;
       if (error.code === "MEMBERSHIP_CHANGE_REJECTED") cluster.checks.history.probe("change refused");
       if (error.code === "MEMBERSHIP_CHANGE_REJECTED" && !error.retryable) throw error;
       return undefined;

@@ -3,6 +3,8 @@ import { quantised, type Scheduler, type Task } from "./scheduler.ts";
 
 /** The wall-clock time at which a simulation starts by default: 2030-01-01T00:00:00Z. */
 export const epochMs = 1_893_456_000_000;
+/** If each of two clocks drifts by at most this fraction, their rates differ by at most the 2% that leases tolerate. */
+const allowedDrift = 0.0099;
 
 /**
  * A simulated operating system process. If the process is killed, its pending events are dropped. If the process is
@@ -30,11 +32,10 @@ export class SimulatedProcess {
   #released: Task | undefined;
   #pendingCrash: { left: number; readonly inject: () => void } | undefined;
 
-  constructor(name: string, scheduler: Scheduler, originMs: number, bound?: ClockBound) {
+  constructor(name: string, scheduler: Scheduler, originMs: number) {
     this.name = name;
     this.#scheduler = scheduler;
-    this.clock = new ProcessClock(scheduler, this, originMs, bound);
-    if (bound !== undefined) this.onExit(() => bound.forget(this.clock));
+    this.clock = new ProcessClock(scheduler, this, originMs);
   }
 
   /** Registers a callback that runs once, when the process dies. */
@@ -182,8 +183,10 @@ export class SimulatedProcess {
 class ProcessClock implements Clock {
   readonly #scheduler: Scheduler;
   readonly #process: SimulatedProcess;
-  readonly #bound: ClockBound | undefined;
   #rate = 1;
+  /** The true time of the last jump, or at which the clock ceased to be fast. */
+  #fastUntilMs = -Infinity;
+  #slowUntilMs = -Infinity;
   /** The true (scheduler) time at which this clock showed `atMs`. */
   #sinceMs: number;
   /** The reference reading from which later readings of this clock are computed. */
@@ -191,10 +194,9 @@ class ProcessClock implements Clock {
   #suspendedMs = 0;
   #wallOffsetMs: number;
 
-  constructor(scheduler: Scheduler, process: SimulatedProcess, originMs: number, bound?: ClockBound) {
+  constructor(scheduler: Scheduler, process: SimulatedProcess, originMs: number) {
     this.#scheduler = scheduler;
     this.#process = process;
-    this.#bound = bound;
     this.#sinceMs = scheduler.nowMs;
     this.#atMs = quantised(originMs);
     this.#wallOffsetMs = epochMs + scheduler.nowMs - this.#atMs;
@@ -240,7 +242,8 @@ class ProcessClock implements Clock {
   /** Makes the clock run `rate` times as fast as true time. */
   setRate(rate: number): void {
     if (rate === this.#rate) return;
-    this.#bound?.runsAt(this, rate);
+    if (this.wasFastSince(Infinity)) this.#fastUntilMs = this.#scheduler.nowMs;
+    if (this.wasSlowSince(Infinity)) this.#slowUntilMs = this.#scheduler.nowMs;
     this.#change(() => {
       this.#atMs = this.nowMs();
       this.#sinceMs = this.#runsUntilMs;
@@ -250,10 +253,20 @@ class ProcessClock implements Clock {
 
   /** Moves the clock forward. Timers that become due fire immediately. */
   bump(byMs: number): void {
-    this.#bound?.recordBump();
+    this.#fastUntilMs = this.#scheduler.nowMs;
     this.#change(() => {
       this.#atMs += quantised(byMs);
     });
+  }
+
+  /** Returns true if the clock gains more than `allowedDrift`, or has done so or jumped since `trueMs`. */
+  wasFastSince(trueMs: number): boolean {
+    return this.#rate > 1 + allowedDrift || this.#fastUntilMs >= trueMs;
+  }
+
+  /** Returns true if the clock loses more than `allowedDrift`, or has done so since `trueMs`. */
+  wasSlowSince(trueMs: number): boolean {
+    return this.#rate < 1 - allowedDrift || this.#slowUntilMs >= trueMs;
   }
 
   /** Records that the machine was suspended for `forMs` of true time. Timers keep their remaining delay. */
@@ -295,45 +308,5 @@ class ProcessClock implements Clock {
     this.#scheduler.retime(this.#process, (trueMs) =>
       Math.max(this.#scheduler.nowMs, this.#runsUntilMs + this.#trueWaitMs(dueMs.get(trueMs) as number)),
     );
-  }
-}
-
-/**
- * If each clock drifts by at most this fraction, the rates of any two clocks differ by at most the 2% that leases
- * tolerate.
- */
-const allowedDrift = 0.0099;
-
-/**
- * Tracks when a clock last exceeded the drift that leases tolerate. If a clock drifts more than that, two clients may
- * hold the same lease, and only fencing is guaranteed.
- */
-export class ClockBound {
-  readonly #scheduler: Scheduler;
-  readonly #off = new Set<object>();
-  #lastOffMs = -Infinity;
-
-  constructor(scheduler: Scheduler) {
-    this.#scheduler = scheduler;
-  }
-
-  /** Records a change of a clock's rate. */
-  runsAt(clock: object, rate: number): void {
-    if (Math.abs(rate - 1) > allowedDrift) this.#off.add(clock);
-    else this.forget(clock);
-  }
-
-  recordBump(): void {
-    this.#lastOffMs = this.#scheduler.nowMs;
-  }
-
-  /** Called when a clock's drift is within `allowedDrift` again, or when the clock's process has ended. */
-  forget(clock: object): void {
-    if (this.#off.delete(clock)) this.#lastOffMs = this.#scheduler.nowMs;
-  }
-
-  /** Returns true if no clock has jumped or exceeded `allowedDrift` since `trueMs`. */
-  holdsSince(trueMs: number): boolean {
-    return this.#off.size === 0 && this.#lastOffMs < trueMs;
   }
 }

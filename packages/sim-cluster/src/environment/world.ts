@@ -5,7 +5,7 @@
 import { requireRealTimers, timers } from "@quorate/base";
 import { SimulatedNetwork } from "./network/network.ts";
 import { Paths } from "./network/paths.ts";
-import { ClockBound, epochMs, SimulatedProcess } from "./process.ts";
+import { epochMs, SimulatedProcess } from "./process.ts";
 import { createRandom, type DeterministicRandom } from "./random.ts";
 import { Scheduler } from "./scheduler.ts";
 import { Trace } from "./trace.ts";
@@ -19,7 +19,6 @@ const eventsPerTurn = 64;
 export class World {
   readonly seed: number;
   readonly scheduler: Scheduler = new Scheduler();
-  readonly clockBound: ClockBound = new ClockBound(this.scheduler);
   readonly trace: Trace;
   readonly paths: Paths;
   readonly network: SimulatedNetwork;
@@ -58,12 +57,7 @@ export class World {
 
   /** Creates a process with a random clock origin, to expose code that compares times across processes. */
   process(name: string): SimulatedProcess {
-    const created = new SimulatedProcess(
-      name,
-      this.scheduler,
-      this.#origins.below(1_000_000),
-      this.clockBound,
-    );
+    const created = new SimulatedProcess(name, this.scheduler, this.#origins.below(1_000_000));
     created.clock.setWall(this.epochMs + this.scheduler.nowMs);
     this.processes.add(created);
     created.onExit(() => this.processes.delete(created));

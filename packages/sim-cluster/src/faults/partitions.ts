@@ -1,6 +1,6 @@
 import { unreachable } from "@quorate/base";
 import type { DeterministicRandom } from "../environment/random.ts";
-import type { PartitionShape, Path } from "./fault.ts";
+import type { FaultOf, PartitionShape, Path } from "./fault.ts";
 
 /** Returns the paths to cut for a partition shape. If the shape targets one node, that node is `focus`. */
 export function cutsOf(
@@ -10,6 +10,7 @@ export function cutsOf(
   random: DeterministicRandom,
 ): readonly Path[] {
   const mixed = random.shuffled(nodes);
+  const follows = (one: number, other: number): boolean => one === (other + 1) % nodes.length;
   switch (shape) {
     case "halves": {
       const cut = random.between(1, Math.max(1, nodes.length - 1));
@@ -28,10 +29,11 @@ export function cutsOf(
       return both(between(rest.slice(0, half), rest.slice(half)));
     }
     case "ring":
-      return keepOnly(mixed, (one, other) => {
-        const distance = Math.abs(one - other);
-        return distance === 1 || distance === mixed.length - 1;
-      });
+      // Among three nodes, each is a neighbor of both others, so the ring then carries traffic only one way.
+      return keepOnly(
+        mixed,
+        (one, other) => follows(other, one) || (mixed.length > 3 && follows(one, other)),
+      );
     case "chain":
       return keepOnly(mixed, (one, other) => Math.abs(one - other) === 1);
     case "one way": {
@@ -46,6 +48,12 @@ export function cutsOf(
 /** Returns all paths between nodes in different groups, in both directions. */
 export function cutsBetween(...groups: readonly (readonly string[])[]): readonly Path[] {
   return groups.flatMap((these, at) => both(between(these, groups.slice(at + 1).flat())));
+}
+
+/** A single group is separated from all other hosts, including those of later clients. */
+export function cutsNothing(fault: FaultOf<"partition">): boolean {
+  if ("cuts" in fault) return fault.cuts.length === 0;
+  return fault.groups.length !== 1 && cutsBetween(...fault.groups).length === 0;
 }
 
 function without(nodes: readonly string[], node: string): readonly string[] {

@@ -55,6 +55,7 @@ export type InvariantName =
   | "snapshot equivalence"
   | "no false refusal"
   | "no unexpected stop"
+  | "no unexpected error"
   | (typeof livenessNames)[number]
   | "liveness"
   | "determinism"
@@ -95,7 +96,7 @@ export const invariants: Readonly<Record<InvariantName, string>> = {
   "replica equality": "healed nodes end with equal logs and equal states",
   "lease exclusion":
     "a lease has at most one holder and never ends before the holder's deadline, " +
-    "except after a clock fault or a forced break",
+    "except after a forced break, or if the holder's clock is slow or a leader's is fast",
   "lease terms rise": "each grant of a lease has a higher term than all earlier grants",
   "lease deadline":
     "a lease is valid for at most one TTL after its holder last sent a message; " +
@@ -114,6 +115,7 @@ export const invariants: Readonly<Record<InvariantName, string>> = {
     "a snapshot covers only committed entries, and restoring it gives the same state as applying those entries",
   "no false refusal": "a node with intact data restarts as a voter",
   "no unexpected stop": "a node exits only if an injected fault explains the exit",
+  "no unexpected error": "a call fails only with an error code that a fault, or the call itself, can cause",
   "stable leader":
     "the healed nodes elect a leader and keep it, and a leader that cannot reach a quorum steps down",
   "membership settles":

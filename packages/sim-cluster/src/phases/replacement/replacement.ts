@@ -86,7 +86,7 @@ class ReplacementPhase {
     this.#random = world.random("replacement");
     this.#checker = new ReplacementChecker(history);
     this.#clients = ["s1", "s2", "s3"].map(
-      (name) => new Survivor(world, this.#checker, name, Object.values(peers)),
+      (name) => new Survivor(world, history, this.#checker, name, Object.values(peers)),
     );
   }
 

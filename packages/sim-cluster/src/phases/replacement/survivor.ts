@@ -7,6 +7,8 @@ import type { Lease } from "@quorate/client";
 import { connectClient, type SimulatedClient } from "../../cluster/client.ts";
 import type { DeterministicRandom } from "../../environment/random.ts";
 import type { World } from "../../environment/world.ts";
+import { acceptError, fenceErrors } from "../../invariants/errors.ts";
+import type { History } from "../../invariants/history.ts";
 import { contendedLease, type Generation, type ReplacementChecker, survivorTtlMs } from "./checker.ts";
 
 const prefix = "survivor/";
@@ -25,7 +27,13 @@ export class Survivor {
    */
   #fence: { readonly holder: string; readonly lease: Lease } | undefined;
 
-  constructor(world: World, checker: ReplacementChecker, name: string, endpoints: readonly string[]) {
+  constructor(
+    world: World,
+    history: History,
+    checker: ReplacementChecker,
+    name: string,
+    endpoints: readonly string[],
+  ) {
     const process = world.process(name);
     const random = world.random(`survivor ${name}`);
     this.name = name;
@@ -38,21 +46,16 @@ export class Survivor {
       session: true,
       followUnrelatedCluster: true,
     });
-    void this.#repeat(() => this.#write());
-    void this.#repeat(() => this.#hold());
-    void this.#repeat(() => this.#watch());
+    void this.#repeat(history, () => this.#write());
+    void this.#repeat(history, () => this.#hold());
+    void this.#repeat(history, () => this.#watch());
   }
 
-  /**
-   * Repeats `step` forever. Ignores any `QuorateError`, because calls fail while no cluster is running. If a client
-   * never recovers, `checkReplacements` reports a liveness violation.
-   */
-  async #repeat(step: () => Promise<void>): Promise<void> {
+  /** Repeats `step` forever. If a client never recovers from its errors, `checkReplacements` reports it. */
+  async #repeat(history: History, step: () => Promise<void>): Promise<void> {
     for (;;) {
       await this.#sleep(300);
-      await step().catch((error: unknown) => {
-        if (!(error instanceof QuorateError)) throw error;
-      });
+      await step().catch((error: unknown) => acceptError(history, this.name, error, fenceErrors));
     }
   }
 

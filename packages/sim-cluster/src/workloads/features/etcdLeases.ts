@@ -9,7 +9,6 @@ const keys = Array.from({ length: 10 }, (_, at) => `e/${at}`);
 const ttlMs = 2_000;
 
 export class EtcdLeases implements Feature<"etcdLeases"> {
-  readonly expectedErrors: readonly string[] = [];
   /** `timer` began with the grant, or when the latest confirmed keep-alive was sent. */
   readonly #leases = new Map<bigint, { readonly session: number; timer: Timer; hasExpired?: true }>();
   readonly #leaseOfKey = new Map<string, bigint>();

@@ -21,7 +21,6 @@ interface Ttl extends Timer {
 }
 
 export class Expiry implements Feature<"expiry"> {
-  readonly expectedErrors: readonly string[] = [];
   /** What ends each key that exists: its TTL, the end of the session with this id, or nothing. */
   readonly #ends = new Map<string, Ttl | number | undefined>();
   /** The value of each key that is in `ends`. */

@@ -1,12 +1,15 @@
+import type { ErrorCode } from "@quorate/base";
 import type { StoreState } from "@quorate/kv/machine";
 import type { SimulatedClient } from "../../cluster/client.ts";
 import type { SimulatedCluster } from "../../cluster/cluster.ts";
 import type { DeterministicRandom } from "../../environment/random.ts";
+import type { NodeClocks } from "../nodeClocks.ts";
 import type { actionWeights, WorkloadName } from "../operation.ts";
 import type { LoggedCommand } from "../referenceStore.ts";
 
 export interface FeatureContext {
   readonly cluster: SimulatedCluster;
+  readonly clocks: NodeClocks;
   /** The state after the latest command. See `ReferenceStore`. */
   readonly store: StoreState;
   /** The true time. */
@@ -28,7 +31,7 @@ export interface Timer {
 
 export interface Oracle {
   /** The codes of the errors that the actions may meet, apart from those that faults cause. */
-  readonly expectedErrors: readonly string[];
+  readonly expectedErrors?: readonly ErrorCode[];
   /** Updates the workload's own model, and compares the result and the store with it. */
   applied(logged: LoggedCommand): void;
   /** Called when all faults are healed. Resolves when no work of the workload is left. */

@@ -1,6 +1,5 @@
 /** Runs the optional workloads of the store. Each has its own keys, and checks one invariant. */
 
-import { QuorateError } from "@quorate/base";
 import { resolveClientOptions } from "@quorate/client/internal";
 import type { StoreState } from "@quorate/kv/machine";
 import type { SimulatedClient } from "../../cluster/client.ts";
@@ -8,7 +7,9 @@ import type { SimulatedCluster } from "../../cluster/cluster.ts";
 import { clientsHost } from "../../environment/network/network.ts";
 import { createRandom, pickWeighted } from "../../environment/random.ts";
 import { errorMessage } from "../../environment/trace.ts";
+import { isExpected } from "../../invariants/errors.ts";
 import type { InvariantName } from "../../invariants/names.ts";
+import type { NodeClocks } from "../nodeClocks.ts";
 import { actionWeights, type FeatureOperation, type WorkloadName } from "../operation.ts";
 import type { LoggedCommand } from "../referenceStore.ts";
 import { connectStoreClient } from "../storeClient.ts";
@@ -32,19 +33,19 @@ const features: Record<WorkloadName, readonly [new (context: FeatureContext) => 
   order: [Order, "call order"],
 };
 
-/** The errors that are not retryable, but that a fault, a departure or another workload can cause. */
-const commonErrors = ["CLOSED", "QUOTA_EXCEEDED", "SESSION_ENDED", "TIMED_OUT"];
 const meanGapMs = 80;
 const pollMs = 50;
 
 export class Features {
   readonly #cluster: SimulatedCluster;
+  readonly #clocks: NodeClocks;
   readonly #store: StoreState;
   readonly #started = new Map<WorkloadName, Oracle>();
   #clientsMade = 0;
 
-  constructor(cluster: SimulatedCluster, store: StoreState) {
+  constructor(cluster: SimulatedCluster, clocks: NodeClocks, store: StoreState) {
     this.#cluster = cluster;
+    this.#clocks = clocks;
     this.#store = store;
   }
 
@@ -79,8 +80,7 @@ export class Features {
       },
       (error: unknown) => {
         ended?.(outcomeOf(error));
-        const codes = [...commonErrors, ...feature.expectedErrors];
-        if (error instanceof QuorateError && (error.retryable || codes.includes(error.code))) {
+        if (isExpected(error, feature.expectedErrors)) {
           world.trace.note(client.name, `${what} failed with ${error.code}`);
         } else {
           this.#fail(kind, `${what} failed with ${errorMessage(error)}`, error);
@@ -111,16 +111,18 @@ export class Features {
     if (known !== undefined) return known;
     const cluster = this.#cluster;
     const store = this.#store;
-    const { clockBound, scheduler } = cluster.world;
+    const clocks = this.#clocks;
+    const { scheduler } = cluster.world;
     const [Feature] = features[kind];
     const feature = new Feature({
       cluster,
+      clocks,
       store,
       nowMs: () => scheduler.nowMs,
       assert: (holds, message) => holds || this.#fail(kind, message),
       // A clock within the bound gains less than 1%.
       isEarly: ({ sinceMs, forMs }) =>
-        scheduler.nowMs < sinceMs + 0.99 * forMs && clockBound.holdsSince(sinceMs),
+        scheduler.nowMs < sinceMs + 0.99 * forMs && clocks.anyDriftMs < sinceMs,
       connect: (token) => this.#connect(token),
       async until(condition) {
         while (!condition()) {

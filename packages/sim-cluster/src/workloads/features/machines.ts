@@ -31,7 +31,7 @@ const chain: MachineDefinition<{ hash: number }, number, number, { hash(state: {
   };
 
 export class Machines implements Feature<"machines"> {
-  readonly expectedErrors: readonly string[] = [];
+  readonly expectedErrors = ["UPGRADE_PENDING"] as const;
   /** The state before the first command, and after each command. */
   readonly #hashes = [0];
   readonly #results = new Map<number, number>();

@@ -7,7 +7,6 @@ import type { Feature, FeatureContext } from "./feature.ts";
 const key = "o/latest";
 
 export class Order implements Feature<"order"> {
-  readonly expectedErrors: readonly string[] = [];
   /** The client of each call. */
   readonly #callers: ClientCluster[] = [];
   /** The latest call of each client that has run. */

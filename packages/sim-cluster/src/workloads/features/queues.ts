@@ -14,6 +14,7 @@ import {
 import type { SimulatedClient } from "../../cluster/client.ts";
 import { epochMs } from "../../environment/process.ts";
 import type { DeterministicRandom } from "../../environment/random.ts";
+import { fenceErrors } from "../../invariants/errors.ts";
 import type { LoggedCommand } from "../referenceStore.ts";
 import type { Feature, FeatureContext, Timer } from "./feature.ts";
 
@@ -50,7 +51,7 @@ interface Message {
 }
 
 export class Queues implements Feature<"queues"> {
-  readonly expectedErrors: readonly string[] = ["LEASE_LOST", "STALE_TERM"];
+  readonly expectedErrors: typeof fenceErrors = fenceErrors;
   /** The messages that the queue must hold, by id. */
   readonly #messages = new Map<number, Message>();
   readonly #bodies = new Map<number, number>();
@@ -209,10 +210,10 @@ export class Queues implements Feature<"queues"> {
   }
 
   #received(message: QueueMessage<number>, sinceMs: number): void {
-    const { cluster, assert } = this.#context;
+    const { clocks, assert } = this.#context;
     const other = this.#deliveries.get(message.id);
     assert(this.#bodies.get(Number(message.id)) === message.body, `message ${message.id} has another body`);
-    if (other !== undefined && cluster.world.clockBound.holdsSince(Math.min(sinceMs, other.sinceMs))) {
+    if (other !== undefined && clocks.fastLeaderMs < Math.min(sinceMs, other.sinceMs)) {
       assert(
         other.message.remainingMs() * message.remainingMs() === 0,
         `two clients hold message ${message.id}`,

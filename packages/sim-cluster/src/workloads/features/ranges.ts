@@ -16,7 +16,7 @@ interface Change {
 }
 
 export class Ranges implements Feature<"ranges"> {
-  readonly expectedErrors: readonly string[] = ["COMPACTED"];
+  readonly expectedErrors = ["COMPACTED", "OVERFLOW"] as const;
   readonly #changes: Change[] = [];
   readonly #context: FeatureContext;
 

@@ -1,9 +1,10 @@
 /** Changes users, tokens and roles while the users read, write and fill the quota. Each has its own role. */
 
-import { QuorateError } from "@quorate/base";
+import type { ErrorCode } from "@quorate/base";
 import type { ClientCluster } from "@quorate/client/internal";
 import { type Command, type Principal, parseToken } from "@quorate/protocol";
 import type { DeterministicRandom } from "../../environment/random.ts";
+import { acceptError } from "../../invariants/errors.ts";
 import type { LoggedCommand } from "../referenceStore.ts";
 import type { Feature, FeatureContext } from "./feature.ts";
 
@@ -11,6 +12,7 @@ const names = ["ann", "bob"];
 const prefixes = ["u/a/", "u/b/"];
 /** A paused queue counts 2 KiB, so the users' queues reach the last quarter of this quota, but cannot fill it. */
 const quotaBytes = 262_144;
+const denials: readonly ErrorCode[] = ["PERMISSION_DENIED", "UNAUTHENTICATED"];
 const queues = Array.from({ length: 108 }, (_, at) => `u/a/${at}`);
 
 interface User {
@@ -23,12 +25,7 @@ interface User {
 
 export class Users implements Feature<"users"> {
   /** Concurrent actions can add or remove the same thing twice. */
-  readonly expectedErrors: readonly string[] = [
-    "INVALID_ARGUMENT",
-    "PERMISSION_DENIED",
-    "TOO_LARGE",
-    "UNAUTHENTICATED",
-  ];
+  readonly expectedErrors: readonly ErrorCode[] = [...denials, "INVALID_ARGUMENT", "TOO_LARGE"];
   readonly #users = new Map<string, User>();
   /** The access that each role gives, by prefix. */
   readonly #roles = new Map<string, Map<string, "read" | "write">>();
@@ -87,12 +84,9 @@ export class Users implements Feature<"users"> {
       else await client.kv.put(key, 0, { attached: random.happens(0.3) });
       this.#context.assert(verdicts.has(true), `${principal.user} could ${access} ${key} without permission`);
     } catch (error) {
-      if (
-        !(error instanceof QuorateError) ||
-        !["PERMISSION_DENIED", "UNAUTHENTICATED"].includes(error.code)
-      ) {
-        throw error;
-      }
+      // `expectedErrors` is too wide for this call.
+      if (!acceptError(this.#context.cluster.checks.history, principal.user, error, denials)) return;
+      if (!denials.includes(error.code)) throw error;
       this.#context.assert(
         verdicts.has(false),
         `${principal.user} may ${access} ${key}, but: ${error.message}`,

@@ -4,7 +4,7 @@
  * replaced. `StoreOracle` checks every response.
  */
 
-import { QuorateError } from "@quorate/base";
+import { type ErrorCode, QuorateError } from "@quorate/base";
 import type { Cluster, CompactedError, ConflictError, Lease } from "@quorate/client";
 import { hashState, type StoreState } from "@quorate/kv/machine";
 import { type CommandResult, decodeBatch, type EntryResult } from "@quorate/protocol";
@@ -15,10 +15,12 @@ import type { SimulatedHost } from "../../cluster/host.ts";
 import { clientsHost } from "../../environment/network/network.ts";
 import type { SimulatedProcess } from "../../environment/process.ts";
 import type { DeterministicRandom } from "../../environment/random.ts";
+import { acceptError, fenceErrors } from "../../invariants/errors.ts";
 import { type ClientCall, ClientHistory } from "../clientHistory.ts";
 import { depart } from "../departure.ts";
 import { Features } from "../features/features.ts";
 import { LeaseClients } from "../lease/clients.ts";
+import { NodeClocks } from "../nodeClocks.ts";
 import { type ClientOperation, isLeaseOperation, type WorkloadName } from "../operation.ts";
 import { ReferenceStore } from "../referenceStore.ts";
 import { type BatchAttempts, observeChannels, probeBatches } from "../sentFrames.ts";
@@ -102,6 +104,7 @@ export class StoreWorkload implements Workload {
   #lastSerial = 0;
   readonly #recorded = new ClientHistory();
   readonly #reference: ReferenceStore;
+  readonly #clocks = new NodeClocks();
   readonly #features: Features;
   readonly leases: LeaseClients;
   readonly streams: OperationStream[];
@@ -111,13 +114,13 @@ export class StoreWorkload implements Workload {
     { readShare, leaseClients = 0, nodeClients, workloads = [] }: StoreSettings,
   ) {
     this.#reference = new ReferenceStore(cluster.checks.history);
-    this.#features = new Features(cluster, this.#reference.store);
+    this.#features = new Features(cluster, this.#clocks, this.#reference.store);
     this.streams = workloads.map((name) => this.#features.stream(name));
     if (leaseClients > 0) {
       this.streams.push({ name: "lease", meanGapMs: meanLeaseGapMs, generate: () => this.leases.generate() });
     }
     if (nodeClients) this.streams.push(nodeCalls(cluster));
-    this.leases = new LeaseClients(cluster, leaseClients, (name, client, key, fence) => {
+    this.leases = new LeaseClients(cluster, this.#clocks, leaseClients, (name, client, key, fence) => {
       void this.#send(name, client, { kind: "put", key, fence });
     });
     this.#cluster = cluster;
@@ -223,6 +226,7 @@ export class StoreWorkload implements Workload {
   }
 
   afterEvent(): void {
+    this.#clocks.afterEvent(this.#cluster);
     this.leases.oracle.afterEvent();
   }
 
@@ -286,7 +290,7 @@ export class StoreWorkload implements Workload {
     const key = this.#watching.happens(0.5) ? undefined : this.#watching.pick(keys);
     const watchChecker = new WatchChecker(this.#cluster.checks.history, this.oracle, name, key);
     void this.#watch(cluster, watchChecker);
-    if (this.#watching.happens(0.3)) void this.#limitHistory(cluster, 1 + this.#watching.below(40));
+    if (this.#watching.happens(0.3)) void this.#limitHistory(name, cluster, 1 + this.#watching.below(40));
     const client: StoreClient = { name, process, cluster, watchChecker, inFlight: 0, bursts: 0 };
     return client;
   }
@@ -341,7 +345,7 @@ export class StoreWorkload implements Workload {
         this.#cluster.world.trace.note(watchChecker.client, "its watch ended with the client");
         return;
       } catch (error) {
-        if (!(error instanceof QuorateError)) throw error;
+        if (!this.#accepts(watchChecker.client, error, ["COMPACTED", "OVERFLOW"])) return;
         await watch.return();
         if (isCompacted(error)) watchChecker.compacted(error.oldestRevision);
         else if (error.code !== "TIMED_OUT") {
@@ -386,7 +390,7 @@ export class StoreWorkload implements Workload {
       ended?.(outcomeOf(error));
       if (isConflict(error)) this.oracle.read(name, key, floor, error.currentRevision, undefined);
       endFailed(call, error);
-      this.#writeFailed(name, serial, error);
+      if (this.#accepts(name, error, errorsOf(write))) this.#writeFailed(name, serial, error);
       return isConflict(error);
     } finally {
       if (client !== undefined) client.inFlight -= 1;
@@ -399,8 +403,11 @@ export class StoreWorkload implements Workload {
     return this.#recorded.replace(name, key, this.oracle.serialOf(onRevision), serial);
   }
 
-  #writeFailed(name: string, serial: number, error: unknown): void {
-    if (!(error instanceof QuorateError)) throw error;
+  #accepts(name: string, error: unknown, own?: readonly ErrorCode[]): error is QuorateError {
+    return acceptError(this.#cluster.checks.history, name, error, own);
+  }
+
+  #writeFailed(name: string, serial: number, error: QuorateError): void {
     this.#cluster.world.trace.note(name, `write ${serial} failed: ${error.code}, outcome ${error.outcome}`);
     if (error.outcome === "none") {
       this.stats.failed += 1;
@@ -427,7 +434,7 @@ export class StoreWorkload implements Workload {
       return true;
     } catch (error) {
       ended?.(outcomeOf(error));
-      if (!(error instanceof QuorateError)) throw error;
+      this.#accepts(name, error);
       call.failed();
       this.stats.readsFailed += 1;
       return false;
@@ -437,12 +444,8 @@ export class StoreWorkload implements Workload {
   }
 
   /** Sets a low history limit, so that some watches and historical reads need revisions that are already compacted. */
-  async #limitHistory(cluster: Cluster, historyRevisions: number): Promise<void> {
-    try {
-      await cluster.setLimits({ historyRevisions });
-    } catch (error) {
-      if (!(error instanceof QuorateError)) throw error;
-    }
+  async #limitHistory(name: string, cluster: Cluster, historyRevisions: number): Promise<void> {
+    await cluster.setLimits({ historyRevisions }).catch((error: unknown) => this.#accepts(name, error));
   }
 
   /**
@@ -464,8 +467,7 @@ export class StoreWorkload implements Workload {
       this.oracle.checkHistoricalRead(name, key, revision, pair?.value);
       return true;
     } catch (error) {
-      if (!(error instanceof QuorateError)) throw error;
-      if (isCompacted(error)) {
+      if (this.#accepts(name, error, ["COMPACTED"]) && isCompacted(error)) {
         // The cluster has served a read that it answers with COMPACTED.
         this.stats.reads += 1;
         ended?.("ok");
@@ -498,6 +500,11 @@ function nodeCalls({ hosts, world }: SimulatedCluster): OperationStream {
 
 function isCompacted(error: QuorateError): error is CompactedError {
   return error.code === "COMPACTED";
+}
+
+function errorsOf({ kind, signal, fence }: WriteInfo): readonly ErrorCode[] {
+  if (fence !== undefined) return fenceErrors;
+  return [...(kind === "conditional" ? ["CONFLICT" as const] : []), ...(signal ? ["ABORTED" as const] : [])];
 }
 
 /** A conditional put requires the key to be at `revision`, which is 0 for an absent key. */

@@ -4,14 +4,16 @@
  * and crashes. `LeaseOracle` checks every grant.
  */
 
-import { QuorateError, unreachable } from "@quorate/base";
+import { unreachable } from "@quorate/base";
 import type { Cluster, ConnectOptions, Lease } from "@quorate/client";
 import { connectClient } from "../../cluster/client.ts";
 import type { SimulatedCluster } from "../../cluster/cluster.ts";
 import type { SimulatedProcess } from "../../environment/process.ts";
 import type { DeterministicRandom } from "../../environment/random.ts";
+import { acceptError, fenceErrors } from "../../invariants/errors.ts";
 import { depart } from "../departure.ts";
 import { LeaseCandidate } from "../leaseCandidate.ts";
+import type { NodeClocks } from "../nodeClocks.ts";
 import { cutDirections, type LeaseOperation } from "../operation.ts";
 import { observeChannels } from "../sentFrames.ts";
 import type { LeaseLiveness } from "../workload.ts";
@@ -56,14 +58,14 @@ export class LeaseClients implements LeaseLiveness {
   readonly #toldHolders = new Map<string, string>();
   #clientCount = 0;
 
-  constructor(cluster: SimulatedCluster, slots: number, write: FencedWrite) {
+  constructor(cluster: SimulatedCluster, clocks: NodeClocks, slots: number, write: FencedWrite) {
     this.#write = write;
     const { checks, world } = cluster;
     this.#cluster = cluster;
     this.#slots = slots;
     this.#generator = world.random("leases");
     this.#random = world.random("clients with leases");
-    this.oracle = new LeaseOracle(checks.history, world.clockBound);
+    this.oracle = new LeaseOracle(checks.history, clocks);
   }
 
   get isEnabled(): boolean {
@@ -280,15 +282,12 @@ export class LeaseClients implements LeaseLiveness {
     if (this.#random.happens(0.5)) void this.#attempt(client, this.#random.pick(others));
   }
 
-  /**
-   * Runs a request. A `QuorateError` is written to the trace and otherwise ignored, because the oracle reads outcomes
-   * from the Raft log.
-   */
+  /** Runs a request. An accepted error is only written to the trace, because the oracle reads outcomes from the log. */
   async #attempt(client: LeaseClient, request: () => Promise<unknown>): Promise<void> {
     try {
       await request();
     } catch (error) {
-      if (!(error instanceof QuorateError)) throw error;
+      if (!acceptError(this.#cluster.checks.history, client.name, error, fenceErrors)) return;
       this.#cluster.world.trace.note(client.name, `request failed with ${error.code}`);
     }
   }

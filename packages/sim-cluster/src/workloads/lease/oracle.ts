@@ -2,16 +2,17 @@
  * Tracks the leases that clients consider valid, and compares them with the log and with each other.
  *
  * Two clients must never hold the same lease at the same time, and a grant must not end in the log before its holder's
- * deadline. These two rules do not apply after a forced break or excessive clock drift, or to a disconnected client
- * that has chosen `failureDetector: "connection"`. Fencing is always checked.
+ * deadline. These two rules do not apply after a forced break, if the holder's clock is slow or a leader's is fast, or
+ * to a disconnected client that has chosen `failureDetector: "connection"`. Fencing is always checked.
  */
 
 import { QuorateError } from "@quorate/base";
 import type { Lease } from "@quorate/client";
 import type { Acquisition, LeaseState, StoreState } from "@quorate/kv/machine";
 import type { Command, CommandResult, LeaseRef } from "@quorate/protocol";
-import type { ClockBound, SimulatedProcess } from "../../environment/process.ts";
+import type { SimulatedProcess } from "../../environment/process.ts";
 import type { History } from "../../invariants/history.ts";
+import type { NodeClocks } from "../nodeClocks.ts";
 import type { LoggedCommand } from "../referenceStore.ts";
 
 /** An acquired lease and its holder. */
@@ -63,15 +64,15 @@ export class LeaseOracle {
   /** The holders that have chosen `failureDetector: "connection"`. */
   readonly mayOverlap: Set<string> = new Set();
   readonly #history: History;
-  readonly #bound: ClockBound;
+  readonly #clocks: NodeClocks;
   /** The state of each lease after the previous command. */
   readonly #known = new Map<string, LeaseState>();
   readonly #forced = new Set<number>();
   #leases: TrackedLease[] = [];
 
-  constructor(history: History, bound: ClockBound) {
+  constructor(history: History, clocks: NodeClocks) {
     this.#history = history;
-    this.#bound = bound;
+    this.#clocks = clocks;
   }
 
   /** `store` is the state after the command. */
@@ -179,8 +180,9 @@ export class LeaseOracle {
       this.#history.probe("two holders after a forced break");
       return;
     }
-    const ttlMs = Math.max(...holders.map((held) => held.ttlMs));
-    this.#failWithinBound(ttlMs, () => `${holders.map(describeHolder).join(", and ")} at the same time`);
+    const message = (): string => `${holders.map(describeHolder).join(", and ")} at the same time`;
+    holders.sort((one, other) => other.lease.term - one.lease.term);
+    for (const earlier of holders.slice(1)) this.#failWithinBound(earlier, message);
   }
 
   #changed(name: string, before: LeaseState | undefined, now: LeaseState, command: Command): void {
@@ -225,19 +227,20 @@ export class LeaseOracle {
   }
 
   #endedUnder(held: Held, name: string, how: string): void {
-    const { lease, process, ttlMs } = held;
+    const { lease, process } = held;
     if (!process.isAlive || lease.remainingMs() === 0 || this.#forced.has(lease.term)) return;
-    this.#failWithinBound(ttlMs, () => `${describeHolder(held)}, but the grant of ${name} is over: ${how}`);
+    this.#failWithinBound(held, () => `${describeHolder(held)}, but the grant of ${name} is over: ${how}`);
   }
 
   /**
-   * Reports a violation if the clocks can be trusted. If a clock has jumped or has drifted too far during the last two
-   * TTLs, records a probe instead.
+   * Reports that a holder has outlived its grant, unless its clock was slow or a leader's was fast during the last TTL.
+   * Earlier drift is harmless: the holder and the leaders all count from a renewal, which is then less than a TTL old.
    */
-  #failWithinBound(ttlMs: number, message: () => string): void {
-    if (this.#bound.holdsSince(this.#history.scheduler.nowMs - 2 * ttlMs)) {
-      this.#history.fail("lease exclusion", message());
-    } else this.#history.probe("lease overlap with clocks out of bound");
+  #failWithinBound({ process, ttlMs }: Held, message: () => string): void {
+    const sinceMs = this.#history.scheduler.nowMs - ttlMs;
+    if (process.clock.wasSlowSince(sinceMs) || this.#clocks.fastLeaderMs >= sinceMs) {
+      this.#history.probe("lease overlap with clocks out of bound");
+    } else this.#history.fail("lease exclusion", message());
   }
 
   #wroteFenced(fence: LeaseRef, result: CommandResult): void {

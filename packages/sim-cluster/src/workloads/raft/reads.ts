@@ -1,6 +1,6 @@
-import { QuorateError } from "@quorate/base";
 import type { SimulatedCluster } from "../../cluster/cluster.ts";
 import type { SimulatedHost } from "../../cluster/host.ts";
+import { acceptError } from "../../invariants/errors.ts";
 import { outcomeOf, type WorkloadStats } from "../workload.ts";
 
 /** Performs and checks a linearizable read. Resolves with true on success. Never settles if the node dies first. */
@@ -34,7 +34,7 @@ export async function readAt(
     return true;
   } catch (error) {
     ended?.(outcomeOf(error));
-    if (!(error instanceof QuorateError)) throw error;
+    acceptError(history, host.name, error, ["ABORTED"]);
     stats.readsFailed += 1;
     return false;
   } finally {

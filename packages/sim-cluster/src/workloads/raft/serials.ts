@@ -4,11 +4,11 @@
  * log. A write with an unknown outcome may be there at most once.
  */
 
-import { QuorateError } from "@quorate/base";
 import type { SimulatedCluster } from "../../cluster/cluster.ts";
 import type { SimulatedHost } from "../../cluster/host.ts";
 import { encodeSerials, type Listed } from "../../cluster/listMachine.ts";
 import type { DeterministicRandom } from "../../environment/random.ts";
+import { acceptError } from "../../invariants/errors.ts";
 import {
   type CounterInput,
   type CounterOutput,
@@ -144,7 +144,7 @@ export class SerialWorkload implements Workload {
   }
 
   #writeFailed(host: SimulatedHost, serial: number, error: unknown): void {
-    if (!(error instanceof QuorateError)) throw error;
+    if (!acceptError(this.#cluster.checks.history, host.name, error, ["ABORTED"])) return;
     this.#cluster.world.trace.note(
       host.name,
       `write ${serial} failed: ${error.code}, outcome ${error.outcome}`,
