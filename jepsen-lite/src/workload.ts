@@ -1,6 +1,6 @@
 /** The interface between the runner and a workload. */
 import type { DeterministicRandom } from "@quorate/sim-cluster/random";
-import type { Cluster, Json } from "quorate";
+import type { Cluster, ErrorCode, Json } from "quorate";
 import type { CheckResult, History } from "./history.ts";
 
 export interface Invocation {
@@ -27,7 +27,7 @@ export interface WorkerContext<Client = Cluster> {
   readonly service: string;
   /** Returns the current history time. */
   now(): number;
-  /** Records an observation in the history. */
+  /** Records an observation. The value of an `error` is the code of an error outside an operation's result. */
   observe(f: string, value: Json): void;
   /** Reports whether this worker holds a lease, so that nemeses can target lease holders. */
   setHolding(holding: boolean): void;
@@ -38,8 +38,8 @@ export interface Worker {
   next(): Invocation;
   /**
    * Runs one operation, which must complete within a few seconds. If it throws an error with `outcome: "none"`, the
-   * operation is recorded as `fail`. Any other error is recorded as `info`. An error without an `outcome` also makes
-   * the run invalid.
+   * operation is recorded as `fail`. Any other error is recorded as `info`. The run is invalid if the error has no
+   * `outcome`, or a code that is neither in `faultErrors` nor in `Workload.expectedErrors`.
    */
   invoke(invocation: Invocation): Promise<Completion>;
   /** Returns the final reads. They run after all workers have stopped, and each is retried until it succeeds. */
@@ -53,6 +53,8 @@ export interface Workload<Client = Cluster> {
    * cluster has recovered.
    */
   readonly required: readonly string[];
+  /** The codes with which the workload's calls may fail, apart from those that a fault can cause in any call. */
+  readonly expectedErrors?: readonly ErrorCode[];
   /**
    * True if the checkers allow for the writes that a restore loses. Other workloads are suspended from the start of
    * the backup until the old cluster has stopped, so they must lose nothing.

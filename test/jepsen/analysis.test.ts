@@ -8,7 +8,7 @@ import type { History } from "@quorate/jepsen-lite/history";
 import { toEdn } from "@quorate/jepsen-lite/report/edn";
 import { renderReport } from "@quorate/jepsen-lite/report/html";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { fault, historyOf, op, validRun } from "./histories.ts";
+import { fault, historyOf, observe, op, validRun } from "./histories.ts";
 
 const run = validRun();
 
@@ -24,11 +24,20 @@ describe("the verdict", () => {
     expect(checkHistory(run)).toMatchObject({ valid: true, statistics });
   });
 
+  const failedRead = (error: string) => op(5, "read", [0, null], { type: "fail", error });
+  it("is valid with the codes of faults and of the workload itself", () => {
+    const history = historyOf(run, failedRead("TIMED_OUT"), observe(5, "error", "STALE_TERM"));
+    expect(checkHistory(history).valid).toBe(true);
+  });
+
   const failures = Array.from({ length: 2_200 }, (_, time) => op(time, "read", [0, null], { type: "fail" }));
   const slow = run.filter(({ kind, time }) => kind !== "operation" || time < 9_000 || time >= 9_600);
   it.each<[string, string, History]>([
     ["an unexpected exit", "process exits", changed("exit", { expected: false })],
     ["an error", "run completion", historyOf(run, { kind: "error", time: 5, message: "n1 did not start" })],
+    ["a code that no fault causes", "error codes", historyOf(run, failedRead("INVALID_ARGUMENT"))],
+    ["the code of another workload", "error codes", historyOf(run, failedRead("STALE_TERM"))],
+    ["such a code outside an operation", "error codes", historyOf(run, observe(5, "error", "TOO_LARGE"))],
     ["a truncated history", "run completion", run.slice(0, -1)],
     ["different replicas", "replica hashes", changed("replica", { hash: "def" })],
     ["a replica that did not respond", "replica hashes", changed("replica", { hash: null })],

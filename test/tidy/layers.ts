@@ -208,13 +208,13 @@ function packageViolation(file: RepoFile, specifier: string): string | undefined
 }
 
 /**
- * jepsen-lite is a black-box test: it may import the public API, the linearizability checker and the random generator.
- * The only other internal that it may import finds free ports, which reveals nothing about a node.
+ * jepsen-lite is a black-box test. Besides the public API, it may import only what reveals nothing about a node: the
+ * accepted error codes, the linearizability checker, the partition shapes, the random generator and free ports.
  */
 function blackBoxViolations(file: RepoFile): string[] {
   return importsOf(mask(file.text))
     .filter(({ specifier }) =>
-      /^@quorate\/(?!sim-cluster\/(linearizability|random)$)|^quorate\/internal(?!\/freePorts$)|\/packages\//.test(
+      /^@quorate\/(?!sim-cluster\/(errors|linearizability|partitions|random)$)|^quorate\/internal(?!\/freePorts$)|\/packages\//.test(
         specifier,
       ),
     )

@@ -1,10 +1,13 @@
 /** The checkers that apply to every run. They also reject a run that tested too little to prove anything. */
+import { faultErrors } from "@quorate/sim-cluster/errors";
+import { errorCodes } from "quorate";
 import type { CheckResult, History, PhaseEvent, RunEvent, Verdict } from "../history.ts";
 import { workloads } from "../workloads/index.ts";
 import {
   eventsOf,
   isOk,
   type Operation,
+  observationsOf,
   operationsOf,
   resultOf,
   seconds,
@@ -33,6 +36,7 @@ export function checkHistory(history: History): Verdict {
     ...run.workloads.flatMap((name) => checkWorkload(history, name)),
     resultOf("process exits", unexpectedExits(history), "No process exited unexpectedly."),
     resultOf("run completion", runErrors(history), "Every step of the run succeeded."),
+    resultOf("error codes", unexpectedErrors(history), "A fault or the call explains every error."),
     checkReplicas(history),
     checkConvergence(history, progress),
     resultOf("successful operations", tooFewSuccesses(run, generated), "Every workload made progress."),
@@ -82,6 +86,17 @@ function* runErrors(history: History): Iterable<Violation> {
   }
   if (phaseTime(history, "end") === undefined) {
     yield { message: "The history ends before the end of the run." };
+  }
+}
+
+function* unexpectedErrors(history: History): Iterable<Violation> {
+  const observed = observationsOf<string>(history, "error").map((each) => ({ ...each, error: each.value }));
+  for (const { workload, f, time, error } of [...eventsOf(history, "operation"), ...observed]) {
+    // A workload can also give a reason of its own, such as "insufficient funds".
+    const code = errorCodes.find((each) => each === error);
+    if (code === undefined || faultErrors.includes(code)) continue;
+    if (workloads[workload]?.expectedErrors?.includes(code)) continue;
+    yield { message: `At ${seconds(time)}, ${workload} got ${code} in "${f}", which no fault explains.` };
   }
 }
 

@@ -27,6 +27,8 @@ interface EtcdResponse {
 /** How long a client uses one node, and how long a watch uses one stream. */
 const reconnectMs = 3_000;
 const progressIntervalMs = 100;
+/** The gRPC codes that a fault can cause: CANCELLED, UNKNOWN, DEADLINE_EXCEEDED, RESOURCE_EXHAUSTED and UNAVAILABLE. */
+const faultCodes = [1, 2, 4, 8, 14];
 
 export const url = (port: number): string => `http://127.0.0.1:${port}`;
 const pair = (key: string, value: number) => ({ key: btoa(key), value: btoa(String(value)) });
@@ -38,15 +40,20 @@ export async function request(
   body: object,
   signal: AbortSignal = AbortSignal.timeout(1_000),
 ): Promise<EtcdResponse> {
+  let isFault = true;
   try {
     const response = await fetch(`${url(port)}/v3/${path}`, {
       method: "POST",
       body: JSON.stringify(body),
       signal,
     });
-    if (!response.ok) throw new Error(await response.text());
-    return (await response.json()) as EtcdResponse;
+    if (response.ok) return (await response.json()) as EtcdResponse;
+    const text = await response.text();
+    isFault = faultCodes.includes(Number(/"code":\s*(\d+)/.exec(text)?.[1]));
+    throw new Error(text);
   } catch (cause) {
+    // An error without an outcome makes the run invalid.
+    if (!isFault) throw cause;
     const outcome =
       path === "kv/range" || String(cause).includes("etcdserver: no leader") ? "none" : "unknown";
     throw Object.assign(new Error(`Port ${port}: ${String(cause)}`, { cause }), { outcome });

@@ -11,7 +11,6 @@ import {
 } from "./membership.ts";
 import type { Nemesis } from "./nemesis.ts";
 import {
-  bridge,
   clientLinks,
   cut,
   flap,
@@ -20,7 +19,7 @@ import {
   network,
   oneWay,
   peerLinks,
-  ring,
+  shaped,
   slow,
 } from "./network.ts";
 import { kill, pause, rollingRestart, stopHolder } from "./processes.ts";
@@ -43,8 +42,8 @@ export const nemeses: Readonly<Record<string, Nemesis>> = {
   "partition-leader": network(isolate("leader"), cut("frozen")),
   "partition-reset": network(isolate("leader"), cut("reset")),
   "partition-halves": network(isolate("minority"), cut("frozen")),
-  "partition-bridge": network(bridge, cut("frozen")),
-  "partition-ring": network(ring, cut("frozen")),
+  "partition-bridge": network(shaped("bridge"), cut("frozen")),
+  "partition-ring": network(shaped("ring"), cut("frozen")),
   "partition-one-way": network(oneWay, cut("frozen")),
   "partition-flapping": network(isolate("leader"), flap),
   "partition-slow": network(peerLinks, slow),

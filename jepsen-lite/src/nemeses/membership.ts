@@ -2,7 +2,7 @@
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { QuorateError } from "quorate";
+import { isExpected } from "@quorate/sim-cluster/errors";
 import { endpointOf, quorateCommand } from "../databases/quorate.ts";
 import { retry, withTimeout } from "../runner/recorder.ts";
 import type { TestNode } from "../runner/testCluster.ts";
@@ -157,7 +157,7 @@ export const transferLeadership: Nemesis = {
         leaders.push((await admin.transferLeadership()).leader);
       } catch (error) {
         // A transfer may fail under load or during another fault. Only successful transfers count as an effect.
-        if (!(error instanceof QuorateError)) throw error;
+        if (!isExpected(error, ["TRANSFER_FAILED"])) throw error;
       }
       await sleep(context.random.between(50, 500));
     }

@@ -1,5 +1,6 @@
 /** Nemeses that cut, reset or slow down links in the TCP proxies. */
 import { setTimeout as sleep } from "node:timers/promises";
+import { cutsBetween, cutsOf } from "@quorate/sim-cluster/partitions";
 import { clientName, type LinkPolicy, openPolicy } from "../runner/linkProxy.ts";
 import { type FaultContext, idsOf, type Nemesis, select } from "./nemesis.ts";
 
@@ -44,30 +45,18 @@ export function isolate(target: "leader" | "minority"): Shape {
   };
 }
 
-/** Splits the cluster into two halves that cannot reach each other. One remaining node can reach both halves. */
-export const bridge: Shape = (context) => {
-  const targets = idsOf(select(context, "all")).slice(1);
-  return {
-    targets,
-    links: cutsBetween(targets.slice(0, targets.length / 2), targets.slice(targets.length / 2)),
+/** One of the simulator's shapes that have no particular target. */
+export function shaped(shape: "bridge" | "ring"): Shape {
+  return ({ cluster, random }) => {
+    const links = cutsOf(shape, idsOf(cluster.members), cluster.leader.id, random);
+    return { targets: [...new Set(links.flat())], links };
   };
-};
-
-/** Each node can send only to its neighbors. With three nodes that would cut nothing, so the ring is then one-way. */
-export const ring: Shape = (context) => {
-  const targets = idsOf(select(context, "all"));
-  const distances = targets.length === 3 ? [2] : [2, 3];
-  const links = targets.flatMap((from, index) =>
-    distances.map((distance) => [from, targets[(index + distance) % targets.length] as string] as const),
-  );
-  return { targets, links };
-};
+}
 
 /** The leader either cannot send or cannot receive. */
-export const oneWay: Shape = (context) => {
-  const { targets, links } = isolate("leader")(context);
-  const end = context.random.below(2);
-  return { targets, links: links.filter((link) => link[end] === targets[0]) };
+export const oneWay: Shape = ({ cluster: { leader, members }, random }) => {
+  const shape = random.pick(["leader in only", "leader out only"] as const);
+  return { targets: [leader.id], links: cutsOf(shape, idsOf(members), leader.id, random) };
 };
 
 export const peerLinks: Shape = ({ cluster }) => ({
@@ -108,11 +97,3 @@ export const loseResponses: Disruption = async (set, { random }) => {
     set({ mode: "reset" });
   }
 };
-
-/** Returns the links between different groups, in both directions. */
-function cutsBetween(...groups: readonly (readonly string[])[]): (readonly [string, string])[] {
-  const all = groups.flat();
-  return groups.flatMap((group) =>
-    group.flatMap((from) => all.filter((to) => !group.includes(to)).map((to) => [from, to] as const)),
-  );
-}

@@ -2,8 +2,9 @@
 import { connect } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { crc32 } from "node:zlib";
+import { isExpected } from "@quorate/sim-cluster/errors";
 import type { DeterministicRandom } from "@quorate/sim-cluster/random";
-import { type Cluster, QuorateError } from "quorate";
+import type { Cluster } from "quorate";
 import { WebSocket } from "ws";
 import { connectAdmin, idsOf, type Nemesis } from "./nemesis.ts";
 
@@ -132,8 +133,7 @@ export const requestsAtLimits: Nemesis = {
         await load(client);
         served.push(name);
       } catch (error) {
-        // The cluster may be overloaded or unavailable, but it must not reject a valid request as invalid.
-        if (!(error instanceof QuorateError) || /^(TOO_LARGE|INVALID_)/.test(error.code)) throw error;
+        if (!isExpected(error)) throw error;
         failed.push(`not ${name} (${error.code})`);
       }
     }

@@ -57,7 +57,7 @@ function abortSignal(abortMs: number | undefined): AbortSignal | undefined {
   return aborter.signal;
 }
 
-function openWorker({ client, random, worker }: WorkerContext): Worker {
+function openWorker({ client, random, worker, observe }: WorkerContext): Worker {
   const { kv } = client;
   const unique = uniqueValues(worker);
   const written: number[] = [];
@@ -98,6 +98,8 @@ function openWorker({ client, random, worker }: WorkerContext): Worker {
       return { ...call, outcome: "ok", ...(await run(call)) };
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
+      const isPlanned = error.code === "CONFLICT" || (error.code === "ABORTED" && call.abortMs !== undefined);
+      if (!isPlanned) observe("error", error.code);
       return { ...call, outcome: error.outcome, error: error.code };
     }
   }
@@ -182,6 +184,7 @@ function violation(operation: Operation, call: Call, problem: string): Violation
 export const batch: Workload = {
   description: "concurrent calls of one session, each of which must get its own result",
   required: ["calls"],
+  expectedErrors: ["GRACE_PERIOD"],
   open: openWorker,
   check(history) {
     const calls = operationsOf<Call[]>(history, "calls").flatMap(({ value }) => value);

@@ -6,6 +6,7 @@
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
+import { fenceErrors } from "@quorate/sim-cluster/errors";
 import { type Cluster, type Lease, LeaseLostError, StaleTermError } from "quorate";
 import { FencedResource, termFrom, termHeaders, termRefusal } from "quorate/fencing";
 import { checkLeases, checkSemaphore, leaseTtlMs, semaphoreCapacity } from "../checkers/leases.ts";
@@ -108,6 +109,7 @@ function leaseWorkload(name: string, description: string, acquire: Acquire): Wor
   return {
     description,
     required: ["acquire", "write"],
+    expectedErrors: fenceErrors,
     toleratesRollback: true,
     serve: serveResource,
     open: (context) => openWorker(context, name, acquire),
@@ -131,6 +133,7 @@ export const election: Workload = leaseWorkload(
 export const semaphore: Workload = {
   description: "a semaphore whose permits fence writes",
   required: ["acquire", "write"],
+  expectedErrors: fenceErrors,
   toleratesRollback: true,
   open: (context) =>
     openWorker(context, "semaphore", (client, name) =>

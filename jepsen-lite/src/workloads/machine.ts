@@ -46,6 +46,7 @@ export function countersMachine(version: number): CountersMachine {
 export const machine: Workload = {
   description: "increments in an application-defined machine, with current, newer and older versions",
   required: ["increment", "read"],
+  expectedErrors: ["UNSUPPORTED_VERSION", "UPGRADE_PENDING"],
   open(context) {
     const { client, random } = context;
     const keys = new RotatingKey();

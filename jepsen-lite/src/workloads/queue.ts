@@ -5,7 +5,8 @@
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Queue, QueueMessage } from "quorate";
+import { fenceErrors } from "@quorate/sim-cluster/errors";
+import { type Queue, type QueueMessage, QuorateError } from "quorate";
 import {
   eventsOf,
   groupBy,
@@ -166,8 +167,10 @@ async function observeCount(
   { id, body, term }: QueueMessage<number>,
   { observe }: WorkerContext,
 ): Promise<void> {
-  const [read] = await Promise.allSettled([jobs.get(id, { timeoutMs: 1_000 })]);
-  const info = read.status === "fulfilled" ? read.value : undefined;
+  const info = await jobs.get(id, { timeoutMs: 1_000 }).catch((error: unknown) => {
+    if (!(error instanceof QuorateError)) throw error;
+    observe("error", error.code);
+  });
   if (info !== undefined) observe("count", { body, term, recorded: info.attempts + info.crashes });
 }
 
@@ -190,7 +193,8 @@ async function runWorker(jobs: Queue<number>, context: WorkerContext): Promise<n
   };
   let isStopping = false;
   // A worker that stops releases the message of a handler that has just thrown.
-  const onError = (_error: unknown, message: QueueMessage<number> | undefined): void => {
+  const onError = (error: unknown, message: QueueMessage<number> | undefined): void => {
+    if (error instanceof QuorateError) observe("error", error.code);
     if (isStopping && message !== undefined) observe("release", { body: message.body, term: message.term });
   };
   const worker = jobs.process(handler, { concurrency: 4, onError });
@@ -261,6 +265,7 @@ function open(context: WorkerContext): Worker {
 export const queue: Workload = {
   description: "messages that must have one receiver at a time, keep the order of their key and not be lost",
   required: ["send", "receive", "receive-many", "process", "ack"],
+  expectedErrors: fenceErrors,
   open,
   check(history) {
     const operations = deliveriesOf(history);

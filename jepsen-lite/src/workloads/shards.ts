@@ -1,4 +1,5 @@
 /** Workers leave and rejoin a shard set. A shard's owner reads the checkpoint, then saves its own token there. */
+import { fenceErrors } from "@quorate/sim-cluster/errors";
 import type { Shard } from "quorate";
 import { checkMutualExclusion } from "../checkers/leases.ts";
 import {
@@ -93,6 +94,7 @@ function* staleCheckpoints(all: readonly Checkpoint[]): Iterable<Violation> {
 export const shards: Workload = {
   description: "workers that divide a set of shards and write fenced checkpoints",
   required: ["checkpoint"],
+  expectedErrors: fenceErrors,
   setup: (client) => client.shards("shards").setKeys(keys),
   open: openWorker,
   check(history) {
