@@ -38,6 +38,7 @@ export {
   settingsOf,
   withoutKinds,
 } from "./faults/profile.ts";
+export { acceptError } from "./invariants/errors.ts";
 export type { History, Violation } from "./invariants/history.ts";
 export type { InvariantName } from "./invariants/names.ts";
 export { invariants } from "./invariants/names.ts";

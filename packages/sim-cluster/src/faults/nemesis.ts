@@ -18,7 +18,7 @@ import {
   processInjectors,
   transferInjectors,
 } from "./inject.ts";
-import { cutsNothing } from "./partitions.ts";
+import { hasNoPath } from "./partitions.ts";
 import type { Profile } from "./profile.ts";
 
 /** The injectors by what they affect. */
@@ -88,7 +88,7 @@ export class Nemesis {
   }
 
   inject(fault: Fault): void {
-    if (this.isOver || (fault.kind === "partition" && cutsNothing(fault))) return;
+    if (this.isOver || hasNoPath(fault)) return;
     const cluster = this.#cluster;
     const profile = this.#profile;
     const { checks, world } = cluster;

@@ -1,6 +1,6 @@
 import { unreachable } from "@quorate/base";
 import type { DeterministicRandom } from "../environment/random.ts";
-import type { FaultOf, PartitionShape, Path } from "./fault.ts";
+import type { Fault, PartitionShape, Path } from "./fault.ts";
 
 /** Returns the paths to cut for a partition shape. If the shape targets one node, that node is `focus`. */
 export function cutsOf(
@@ -50,9 +50,11 @@ export function cutsBetween(...groups: readonly (readonly string[])[]): readonly
   return groups.flatMap((these, at) => both(between(these, groups.slice(at + 1).flat())));
 }
 
-/** A single group is separated from all other hosts, including those of later clients. */
-export function cutsNothing(fault: FaultOf<"partition">): boolean {
+/** Returns true for a fault of the network that would affect nothing, as in a cluster of one node. */
+export function hasNoPath(fault: Fault): boolean {
+  if (fault.kind !== "partition") return "to" in fault && fault.from === fault.to;
   if ("cuts" in fault) return fault.cuts.length === 0;
+  // A single group is separated from all other hosts, including those of later clients.
   return fault.groups.length !== 1 && cutsBetween(...fault.groups).length === 0;
 }
 

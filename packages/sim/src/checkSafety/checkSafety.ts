@@ -282,8 +282,7 @@ class Search {
     const result = await simulateMachine({ schedule, keptLines: 1 }, this.#options);
     if (result.violations[0] !== undefined) this.runOf.set(result.violations[0], result);
     for (const { fault } of result.schedule.faults) {
-      const hasNoPath = "cuts" in fault ? fault.cuts.length === 0 : "to" in fault && fault.from === fault.to;
-      if (!hasNoPath) this.#faultsByKind[fault.kind] = (this.#faultsByKind[fault.kind] ?? 0) + 1;
+      this.#faultsByKind[fault.kind] = (this.#faultsByKind[fault.kind] ?? 0) + 1;
     }
     this.#usesDirectory ||= result.instances.usesDirectory;
     this.#events += result.events;

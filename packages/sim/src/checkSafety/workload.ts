@@ -3,10 +3,10 @@
  * definite failure, the client retries until its timeout. After an unknown outcome, it retries at most `retries` times
  * (an option of the state machine under test). Each acknowledgement is checked against the applied entry.
  */
-import { QuorateError } from "@quorate/base";
 import {
   type AnyMachineUnderTest,
   abortAfter,
+  acceptError,
   type ClientOperation,
   emptyStats,
   type History,
@@ -148,7 +148,8 @@ export class CommandWorkload implements Workload {
             resolve({ kind: "ok", result });
           },
           (error: unknown) => {
-            if (!(error instanceof QuorateError)) throw error;
+            if (!acceptError(this.#instances.history, `client ${client}`, error, ["ABORTED", "TOO_LARGE"]))
+              return;
             resolve({ kind: error.outcome === "none" ? "failed" : "unknown", reason: error.code });
           },
         )
