@@ -294,12 +294,14 @@ export class Supervisor implements TaskOwner {
     this.#isCutOff = false;
     const { signal } = this.#watching;
     while (await sleep(clock, probeIntervalMs, signal)) {
-      for (const task of this.#tasks) task.checkStall();
       const startMs = clock.nowMs();
       try {
         await probe({ timeoutMs: reportAfterMs, signal });
         this.#isCutOff = false;
-        if (!signal.aborted) this.#outage = undefined;
+        if (signal.aborted) return;
+        this.#outage = undefined;
+        // In an outage, a watch stalls too, but its description would name the wrong cause.
+        for (const task of this.#tasks) task.checkStall();
       } catch (error) {
         if (!signal.aborted) this.#probeFailed(error, startMs);
       }

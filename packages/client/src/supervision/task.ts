@@ -224,7 +224,7 @@ export class SupervisedTask<Context = never> {
   checkStall(): void {
     const stall = this.#stall?.();
     if (stall === undefined) this.clearProblem("watch");
-    else this.setProblem("watch", new QuorateError("UNAVAILABLE", stall, { retryable: true }));
+    else this.setProblem("watch", new QuorateError("UNAVAILABLE", stall, { retryable: true }), reportAfterMs);
   }
 
   problems(): readonly Problem[] {
