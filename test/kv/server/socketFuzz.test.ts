@@ -223,13 +223,14 @@ describe("a client", () => {
     const errors: unknown[] = [];
     const onError = (error: unknown): void => void errors.push(error);
     const work = async (name: string): Promise<void> => {
-      while (replacements.length > 0) {
+      for (let timeoutMs = 200; replacements.length > 0; ) {
+        const left = replacements.length;
         await using client = connect({
           endpoints: [cluster.node.address],
           ...withPorts({ network: { ...real, dial } }),
           logger,
         });
-        const options = { signal: AbortSignal.timeout(200) };
+        const options = { signal: AbortSignal.timeout(timeoutMs) };
         const results = await Promise.allSettled([
           client.kv.watch({ key: "k" }, options).next(),
           client.kv.put("k", 1, options),
@@ -238,6 +239,8 @@ describe("a client", () => {
           client.election(name).lead((lease) => lease.proclaim(1, options), { ...options, onError }),
         ]);
         for (const result of results) if (result.status === "rejected") onError(result.reason);
+        // On a busy computer, the clients would otherwise give up before any of them has connected.
+        if (replacements.length === left) timeoutMs *= 2;
       }
     };
     await Promise.all([..."abcdefgh"].map(work));
