@@ -12,7 +12,7 @@ it("lets the history and the buffers follow the quota, unless the history has it
   expect([await sizes(128), await sizes(1_024), await sizes(1)]).toEqual([
     [16, 64],
     [128, 128],
-    [8, 32],
+    [16, 32],
   ]);
   await node.setLimits({ historyBytes: MiB });
   expect(await sizes(128)).toEqual([1, 64]);
