@@ -70,8 +70,8 @@ it("keeps only the given links between nodes, and those of clients, until it is 
 
 it.each<[unknown, string]>([
   [["n1", "n4"], "Unknown node n4. Nodes: n1, n2, n3."],
-  [["n1", "n1"], "A link must be two nodes"],
-  [["n1", "n2", "n3"], "A link must be two nodes"],
+  [["n1", "n1"], "Pass each link as two different nodes"],
+  [["n1", "n2", "n3"], "Pass each link as two different nodes"],
   ["n1-n2", 'such as ["n1", "n2"], but is "n1-n2"'],
 ])("refuses the link %j", async (link, message) => {
   await expect(virtualCluster({}, async (world) => world.links(link as never))).rejects.toThrow(message);

@@ -187,5 +187,7 @@ function refusalReason(voter: RaftState, candidate: MemberId, request: PreVoteRe
   if (leader !== undefined && leader !== candidate && isLeaderLive) return "the voter hears from a leader";
   if (voter.recoveryTarget !== undefined) return "the voter is recovering";
   const lead = request.lastTerm - lastTerm(log) || request.lastIndex - log.lastIndex;
-  return lead < 0 ? "the candidate's log is behind" : "the Raft term is taken";
+  return lead < 0
+    ? "the candidate's log is behind"
+    : "the voter has already voted, or is in a later Raft term";
 }

@@ -67,6 +67,7 @@ describe("the queries of a definition", () => {
     ["lacks its argument", (list, count: number) => list.reverse().slice(0, count), /changes the state/],
     ["reads the clock", () => Date.now() > 0, /q\(\) calls Date.now/],
     ["counts its calls", () => ++calls, /q\(\) gives \d+, and then \d+/],
+    ["has a typo", (list) => list.map((score) => Object(score).valeu.length), /q\(\) fails: Cannot read/],
     ["returns a Set", (list) => new Set(list), /q\(\) fails: .*Set/],
   ])("fail if one %s", async (_, q, message) => {
     const { violation, schedule } = await failureOf(check({ q }));

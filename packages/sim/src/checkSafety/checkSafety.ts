@@ -49,6 +49,8 @@ export interface SafetyReport {
   readonly events: number;
   /** The number of commands that returned a result. */
   readonly acknowledged: number;
+  /** The number of snapshots that were restored. If it is 0, `restore` was not tested. */
+  readonly restores: number;
   /** The number of injected faults of each kind that occurred. */
   readonly faultsByKind: Readonly<Partial<Record<FaultKind, number>>>;
   /** The queries of a definition that lack `queryArguments`, or that threw at every call. */
@@ -186,6 +188,7 @@ class Search {
   readonly #faultsByKind: Partial<Record<FaultKind, number>> = {};
   #events = 0;
   #acknowledged = 0;
+  #restores = 0;
   #hasChangedState = false;
   #usesDirectory = false;
   readonly #options: AnySafetyOptions;
@@ -286,6 +289,7 @@ class Search {
     }
     this.#usesDirectory ||= result.instances.usesDirectory;
     this.#events += result.events;
+    this.#restores += result.instances.restores.length;
     this.#acknowledged += result.stats.acknowledged;
     this.#hasChangedState ||= result.probes.has(stateChangedProbe);
     return result;
@@ -310,11 +314,17 @@ class Search {
     if (!this.#hasChangedState && acknowledged > 0) {
       throw invalidArgument(
         `None of ${acknowledged} commands changed the state, so only the initial state was tested. ` +
-          "apply() must change the state in place, not return or assign a new one. " +
+          "apply() must change the state in place, not return or assign a new one, and a state option must return it. " +
           "Also check that commands generates single valid commands, not arrays of them.",
       );
     }
-    return { runs: runsUntilFound, events: this.#events, acknowledged, faultsByKind: this.#faultsByKind };
+    return {
+      runs: runsUntilFound,
+      events: this.#events,
+      acknowledged,
+      restores: this.#restores,
+      faultsByKind: this.#faultsByKind,
+    };
   }
 }
 

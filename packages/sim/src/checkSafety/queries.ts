@@ -1,5 +1,5 @@
 /** Checks the queries of a machine definition, under the guard that real nodes use. */
-import { errorText, invalidArgument } from "@quorate/base";
+import { errorText, invalidArgument, propertiesOf } from "@quorate/base";
 import { listOf, parseValue, recordOf, unchecked } from "@quorate/base/options";
 import { decodeMachineValue, encodeMachineValue, type ResolvedMachine } from "@quorate/client/internal";
 import { changeRefusal, QueryGuard } from "@quorate/node/internal";
@@ -46,7 +46,9 @@ export class QueryCheck {
       if (used.length > 0) return `${subject} calls ${used[0]}. Pass such a value as its argument`;
       if (first.text !== second.text) return `${subject} gives ${first.text}, and then ${second.text}`;
       if (lacksArgument || first.kind === "thrown") continue;
-      if (first.kind === "invalid") return `${subject} fails: ${first.text}`;
+      // With an argument, a `TypeError` can be the refusal of a request for something that does not exist yet.
+      if (first.kind === "typeError" && argument.length > 0) continue;
+      if (first.kind !== "ok") return `${subject} fails: ${first.text}`;
       this.#untested.delete(name);
     }
     return undefined;
@@ -56,13 +58,15 @@ export class QueryCheck {
 const argumentLists = recordOf(listOf<unknown>(unchecked, 1));
 
 /** A query may throw to refuse a request. `text` is the JSON of the result, or the message of the error. */
-function outcomeOf(run: () => unknown): { kind: "ok" | "thrown" | "invalid"; text: string } {
+function outcomeOf(run: () => unknown): { kind: "ok" | "thrown" | "typeError" | "invalid"; text: string } {
   let kind: "thrown" | "invalid" = "thrown";
   try {
     const result = run();
     kind = "invalid";
     return { kind: "ok", text: Buffer.from(encodeMachineValue(result, "result")).toString() };
   } catch (error) {
-    return { kind, text: errorText(error) };
+    const { name } = propertiesOf(error);
+    if (name === "ReferenceError") kind = "invalid";
+    return { kind: kind === "thrown" && name === "TypeError" ? "typeError" : kind, text: errorText(error) };
   }
 }

@@ -72,7 +72,8 @@ export type VirtualClientOptions = Partial<ClientOptions> & { readonly token?: s
 
 const crashOptions = optionSet<{ readonly silent?: boolean }>({ silent: boolean });
 const stopOptions = optionSet<{ readonly graceMs?: number }>({ graceMs: number(0, 1e9) });
-const asyncRemedy = "It is checked after every event. Read a variable or a fake, or use eventually.";
+const asyncRemedy =
+  "It is checked after every event. Read a variable or a fake. In checkService, use eventually.";
 
 /** `resolveClientOptions` checks the values. */
 const clientOptions = optionSet<Omit<VirtualClientOptions, "followUnrelatedCluster">>({
@@ -115,6 +116,8 @@ export class VirtualWorld {
   #stopGenerating: Cancel | undefined;
   readonly #cluster: SimulatedCluster;
   readonly #run: Run;
+  /** When `always` was first called. @internal */
+  firstConditionMs: number | undefined;
   readonly #conditions: Set<Condition> = new Set();
   readonly #invariants: (readonly [message: string, condition: () => unknown])[] = [];
   /** The crashes and pauses of nodes that `start` and `resume` end, and that `heal` does not. */
@@ -276,6 +279,7 @@ export class VirtualWorld {
     parseValue(text, message, "The message");
     requireFunction(condition, "The condition");
     this.#invariants.push([message, condition]);
+    this.firstConditionMs ??= this.nowMs;
   }
 
   /** Runs `fn` in real time, for example to use a database. Virtual time stops until `fn` settles. */
@@ -398,8 +402,10 @@ export class VirtualWorld {
    */
   links(...links: readonly (readonly [string, string])[]): Fault {
     for (const link of links) {
-      if (!Array.isArray(link) || link.length !== 2 || link[0] === link[1]) {
-        throw invalidArgument(`A link must be two nodes, such as ["n1", "n2"], but is ${showValue(link)}.`);
+      if (!Array.isArray(link) || link.length !== 2 || link[0] === link[1] || Array.isArray(link[0])) {
+        throw invalidArgument(
+          `Pass each link as two different nodes, as in links(["n1", "n2"], ["n2", "n3"]), not ${showValue(link)}.`,
+        );
       }
       for (const name of link) this.#host(name);
     }
