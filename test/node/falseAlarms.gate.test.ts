@@ -76,6 +76,34 @@ it("a node that restarts too far from its leader names the round trip", () =>
     expect(warningsOf(world, far)).toEqual([]);
   }));
 
+it("a node that restarts raises no alarm while its leader confirms no read", () =>
+  virtualCluster({}, async (world) => {
+    await allReady(world);
+    const follower = followerOf(world);
+    const { raft } = partsOf(world, world.leader as string);
+    raft.holdReadsWhile(raft.status().term, () => true);
+    world.crash(follower);
+    world.start(follower);
+    await world.sleep(8_000);
+    expect(world.node(follower).node.status()).toMatchObject({
+      notReadyReason: "This node is catching up with the leader.",
+      warnings: [],
+    });
+  }));
+
+it("a node that was paused during a write does not blame its disk", () =>
+  virtualCluster({}, async (world) => {
+    await allReady(world);
+    const paused = followerOf(world);
+    world.inject({ kind: "slowDisk", node: paused, meanLatencyMs: 300 });
+    await world.node(world.leader as string).kv.put("key", 1);
+    world.pause(paused, 12_000);
+    world.always("no warning names the disk", () =>
+      warningsOf(world, paused).every(({ code }) => code !== "DISK_STALLED"),
+    );
+    await world.sleep(14_000);
+  }));
+
 describe("the history", () => {
   /** Overwrites other keys than "setting". Returns a function that stops. */
   function overwrite(world: VirtualWorld, bytesPerSecond: number): () => void {

@@ -72,7 +72,7 @@ it.each<[unknown, string]>([
   [["n1", "n4"], "Unknown node n4. Nodes: n1, n2, n3."],
   [["n1", "n1"], "Pass each link as two different nodes"],
   [["n1", "n2", "n3"], "Pass each link as two different nodes"],
-  ["n1-n2", 'such as ["n1", "n2"], but is "n1-n2"'],
+  ["n1-n2", '["n2", "n3"]), not "n1-n2"'],
 ])("refuses the link %j", async (link, message) => {
   await expect(virtualCluster({}, async (world) => world.links(link as never))).rejects.toThrow(message);
 });

@@ -148,7 +148,7 @@ function outageFailure(status: ClusterStatus, endpoints: readonly string[]): Com
   if (status.nodes.every((node) => node.role === "unreachable")) {
     return new CommandFailure(
       exitCodes.unavailable,
-      `Cannot reach any node at ${endpoints.join(", ")}. Check that the cluster is running, and check --endpoints.`,
+      `Cannot reach any node at ${endpoints.join(", ")}. Check that the cluster is running, and check --endpoints and the credentials.`,
     );
   }
   if (status.leader === null) {

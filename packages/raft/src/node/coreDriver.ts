@@ -77,6 +77,8 @@ const minReadLimitMs = 2_000;
 export class CoreDriver<Result> {
   readonly state: RaftState;
   readonly logWrites: Histogram = new Histogram();
+  /** When a leader last responded to a forwarded read, in time or not. */
+  readResponseMs: number = -Infinity;
   readonly #ports: DriverPorts<Result>;
   readonly #applier: Applier<Result>;
   /** Undefined if the state machine does not support snapshots. */
@@ -95,6 +97,7 @@ export class CoreDriver<Result> {
   #timerAtMs = Infinity;
   /** When the core needs its next tick. */
   #deadlineMs = Infinity;
+  #resumedMs = -Infinity;
   #reportedAppliedIndex: Index;
   readonly #runTurn = (): void => {
     this.#turnDue = false;
@@ -216,11 +219,19 @@ export class CoreDriver<Result> {
     return this.#ports.waiters.read(signal, this.#requestRead);
   }
 
-  /** A write that waits behind a checkpoint or a compaction counts from the end of that, which the disk has stored. */
+  /**
+   * A write that waits behind a checkpoint or a compaction counts from the end of that, which the disk has stored. After
+   * a pause of the process, it counts from the end of the pause.
+   */
   isDiskStalled(nowMs: number): boolean {
     const { disk, options } = this.state;
-    if (stalledMs(disk, nowMs) < options.diskStallMs) return false;
+    const runningMs = this.#wasPaused(nowMs) ? 0 : nowMs - this.#resumedMs;
+    if (Math.min(stalledMs(disk, nowMs), runningMs) < options.diskStallMs) return false;
     return disk.readingSinceMs !== undefined || nowMs - this.#stored.atMs >= options.diskStallMs;
+  }
+
+  #wasPaused(nowMs: number): boolean {
+    return nowMs - this.#deadlineMs >= this.state.options.diskStallMs / 2;
   }
 
   /** See `RaftNode.holdReadsWhile`. */
@@ -261,6 +272,7 @@ export class CoreDriver<Result> {
     this.#nextRead = undefined;
     // Read the clock after taking the inbox, so that no message appears to arrive before it was sent.
     const nowMs = this.#ports.clock.nowMs();
+    if (this.#wasPaused(nowMs)) this.#resumedMs = nowMs;
     try {
       this.#checkReadGate(nowMs);
       for (const event of events) this.#step(event, nowMs);
@@ -277,6 +289,7 @@ export class CoreDriver<Result> {
   }
 
   #step(event: Event, nowMs: number): void {
+    if (event.kind === "received" && event.message.kind === "readIndexResponse") this.readResponseMs = nowMs;
     step(this.state, event, nowMs);
     this.#ports.observer.stepped?.(this.state, event, nowMs);
   }

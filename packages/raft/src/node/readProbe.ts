@@ -33,7 +33,7 @@ export function saturationRemedy(leader: string): string {
 export interface ProbePorts {
   readonly driver: Pick<
     CoreDriver<unknown>,
-    "state" | "isDiskStalled" | "probeRead" | "machineCaughtUp" | "steppingIndex"
+    "state" | "isDiskStalled" | "probeRead" | "machineCaughtUp" | "steppingIndex" | "readResponseMs"
   >;
   readonly clock: Clock;
   /** Called when `isCurrent` has changed. */
@@ -45,7 +45,7 @@ export interface ProbePorts {
 /** A period in which the node knows one leader, and receives no snapshot. */
 interface Contact {
   readonly term: Term;
-  readonly sinceMs: number;
+  sinceMs: number;
   hasRead: boolean;
   /** True if the leader's response to the last read did not arrive in time. */
   isFar: boolean;
@@ -109,7 +109,7 @@ export class ReadProbe {
     const time = `${this.#limitMs / 1_000} s`;
     const cause = this.isFar
       ? `A round trip to ${name} takes longer than electionTimeoutMs.max (${options.electionTimeoutMaxMs} ms). ` +
-        "Check the link, or raise electionTimeoutMs on every node."
+        "Check the link and the load of both nodes, or raise electionTimeoutMs on every node."
       : "Check its link, disk and CPU.";
     const symptom =
       leader === options.self
@@ -163,25 +163,36 @@ export class ReadProbe {
     this.#ports.driver.probeRead().then(
       ({ index }) => {
         this.#isReading = false;
-        contact.isFar = false;
-        this.#finished(startMs);
+        this.#finished(contact, startMs);
         if (!contact.hasRead) void this.#awaitMachine(contact, index);
       },
       // The next turn repeats the read.
       () => {
-        const { clock, driver } = this.#ports;
         this.#isReading = false;
         this.#isDue = true;
-        contact.isFar = clock.nowMs() - startMs >= driver.state.options.electionTimeoutMaxMs;
+        contact.isFar = this.#hasLateResponses(startMs);
       },
     );
   }
 
-  #finished(startMs: number): void {
+  /** A read also expires if the leader does not respond at all, as while it catches up after a restart. */
+  #hasLateResponses(startMs: number): boolean {
+    const { state, readResponseMs } = this.#ports.driver;
+    const hasExpired = state.nowMs - startMs >= state.options.electionTimeoutMaxMs;
+    return hasExpired && state.nowMs - readResponseMs < this.#limitMs;
+  }
+
+  #finished(contact: Contact, startMs: number): void {
     const nowMs = this.#ports.clock.nowMs();
     const excusedMs = this.#excusedMs;
     this.#excusedMs = 0;
-    this.hasCaughtUp = true;
+    contact.isFar = false;
+    if (!this.hasCaughtUp) {
+      // The time of a slow restart must not count towards a warning.
+      contact.sinceMs = nowMs;
+      this.#isLagging = false;
+      this.hasCaughtUp = true;
+    }
     // A late read shows only that the node has what was committed long ago.
     if (nowMs - startMs - excusedMs >= this.#limitMs) return;
     if (nowMs - startMs < this.#limitMs) this.#lastReadMs = nowMs;
