@@ -39,7 +39,7 @@ const unchanged = {
 
 describe("checkSafety", () => {
   it("finds a counter that counts its log twice, and shrinks it to a command and a crash", async () => {
-    const error = await failureOf(checkSafety(restored));
+    const error = await failureOf(checkSafety({ ...restored, seed: 2 }));
     const { path } = error.counterexample;
     expect(error.violation.invariant).toBe("replica equality");
     expect(error.schedule.operations?.map(({ operation }) => operation)).toEqual([
@@ -52,10 +52,10 @@ describe("checkSafety", () => {
       /^"replica equality" is violated: n\d starts with the state 1, but n\d started with 0\. /,
     );
     expect(error.message).toMatch(/^ +\d+ ms {2}n\d applies \{ by: 1 \} as entry \d+$/m);
-    expect(error.message).toContain(`checkSafety({ ...options, seed: 1, path: "${path}" })`);
+    expect(error.message).toContain(`checkSafety({ ...options, seed: 2, path: "${path}" })`);
     expect(error).toMatchObject({ code: "INVARIANT_VIOLATED", outcome: "none" });
 
-    const replayed = await failureOf(checkSafety({ ...restored, path }));
+    const replayed = await failureOf(checkSafety({ ...restored, seed: 2, path }));
     expect(replayed.schedule).toEqual(error.schedule);
     expect(replayed.counterexample).toMatchObject({ path, isReplay: true });
     const schedule = readSchedule(writeSchedule(error.schedule));
