@@ -88,7 +88,8 @@ describe("a watch whose changes arrive late from a current node", () => {
       world.inject({ kind: "slowLink", node: "app", bytesPerSecond: 250_000 });
       const { kv } = world.node(world.leader as string).namespace("team/");
       setInterval(() => kv.put("busy", "x".repeat(40_000)), 100);
-      await world.sleep(30_000);
+      await world.until(() => blocked.length > 0);
+      await world.sleep(5_000);
       expect(blocked).toEqual(["busy"]);
     }));
 
