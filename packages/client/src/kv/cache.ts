@@ -30,7 +30,6 @@ import { asPartOf, enclosingWorks } from "../supervision/enclosingWork.ts";
 import type { Supervisor } from "../supervision/supervisor.ts";
 import type { SupervisedTask, TaskOptions } from "../supervision/task.ts";
 import { CacheListener } from "./cacheListener.ts";
-import { stallOf } from "./stallMonitor.ts";
 
 type CachePorts = RequestPorts & { readonly kv: KeyValueStore; readonly supervisor: Supervisor };
 /** Maps each changed key to its new entry, or to undefined if the key was deleted. */
@@ -242,7 +241,7 @@ export class Cache<T> implements KeyValueCache<T> {
     const updates: Updates<T> = new Map();
     const options = { from: this.revision + 1, progress: true, signal: this.#end.signal } as const;
     await using watch = this.#ports.kv.watch({ prefix: this.#prefix }, options);
-    task.followStall(() => stallOf(watch));
+    task.follow(watch);
     // A watch that the nodes refuse keeps trying in silence, for example at a limit.
     await watch.started();
     onStart();

@@ -94,15 +94,3 @@ export class StallMonitor {
     return run !== undefined && this.#clock.nowMs() - run.lastMs < maxGapMs ? run : undefined;
   }
 }
-
-const monitors = new WeakMap<object, () => string | undefined>();
-
-/** Lets `stallOf` read the stall of `watch`, without a member that an application would see. */
-export function exposeStall(watch: object, stall: () => string | undefined): void {
-  monitors.set(watch, stall);
-}
-
-/** Describes the stall of a watch that is open, if it has one. */
-export function stallOf(watch: object): string | undefined {
-  return monitors.get(watch)?.();
-}

@@ -43,7 +43,8 @@ import type { Connection } from "../rpc/connection.ts";
 import { CallContext } from "../rpc/context.ts";
 import { errorOf } from "../rpc/retry.ts";
 import type { Router } from "../rpc/router.ts";
-import { exposeStall, StallMonitor, stallOf } from "./stallMonitor.ts";
+import { exposeStall, stallOf } from "../supervision/stalls.ts";
+import { StallMonitor } from "./stallMonitor.ts";
 
 export interface WatchPorts {
   readonly router: Router;

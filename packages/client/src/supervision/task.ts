@@ -18,6 +18,7 @@ import type { HealthMonitor } from "../healthCheck.ts";
 import { abandonAfterMs, defaultCloseTimeoutMs, recordWaitMs } from "../shutdownTimeouts.ts";
 import type { RecipeMeter } from "./meters.ts";
 import type { SupervisorPorts } from "./ports.ts";
+import { stallOf } from "./stalls.ts";
 
 /** A condition that can pass by itself, such as an election, is reported only if it lasts this long. */
 export const reportAfterMs = 3_000;
@@ -119,7 +120,7 @@ export class SupervisedTask<Context = never> {
   readonly #startedMs: number;
   #isClosing = false;
   #attemptEndMs = -Infinity;
-  #stall: (() => string | undefined) | undefined;
+  #watch: object | undefined;
 
   constructor(supervisor: TaskOwner, options: TaskOptions<Context>) {
     this.options = options;
@@ -216,13 +217,13 @@ export class SupervisedTask<Context = never> {
     this.#problems.delete(key);
   }
 
-  /** Makes the stall of the task's watch a problem of the task. It replaces that of an earlier watch. */
-  followStall(stall: () => string | undefined): void {
-    this.#stall = stall;
+  /** Makes a stall of `watch` a problem of the task. The watch replaces an earlier one. */
+  follow(watch: object): void {
+    this.#watch = watch;
   }
 
   checkStall(): void {
-    const stall = this.#stall?.();
+    const stall = this.#watch && stallOf(this.#watch);
     if (stall === undefined) this.clearProblem("watch");
     else this.setProblem("watch", new QuorateError("UNAVAILABLE", stall, { retryable: true }), reportAfterMs);
   }

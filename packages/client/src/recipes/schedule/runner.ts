@@ -17,7 +17,6 @@ import {
 } from "@quorate/protocol";
 import type { RunProgress } from "../../api/schedule.ts";
 import type { KeyValue } from "../../api/types.ts";
-import { stallOf } from "../../kv/stallMonitor.ts";
 import { lastUntil } from "./cron.ts";
 import { type Replica, type RunnerContext, Runs } from "./runs.ts";
 import {
@@ -155,7 +154,7 @@ class Runner {
       if (tries++ > 0) await this.#readRequests();
       const options = { from: this.#requests.revision + 1, signal };
       await using watch = ports.kv.watch({ prefix: requestPrefix(plan.name) }, options);
-      task.followStall(() => stallOf(watch));
+      task.follow(watch);
       // Without this call, a watch that the node refuses would keep trying in silence.
       await ports.requests.run(signal, () => watch.started());
       recovered();

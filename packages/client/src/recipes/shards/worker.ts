@@ -10,7 +10,6 @@ import type { Attempts } from "@quorate/protocol";
 import type { Lease } from "../../api/lease.ts";
 import type { Shard, ShardRunOptions } from "../../api/shards.ts";
 import type { HealthMonitor } from "../../healthCheck.ts";
-import { stallOf } from "../../kv/stallMonitor.ts";
 import { checkOptions } from "../../options.ts";
 import { AttemptLog } from "../../supervision/attemptLog.ts";
 import type { RecipeMeter } from "../../supervision/meters.ts";
@@ -125,7 +124,7 @@ export class ShardWorker {
     const { entries, revision } = await kv.list(keys, { signal });
     apply(assignmentIn(entries[0]));
     const watch = kv.watch(keys, { from: revision + 1, signal });
-    this.#options.task.followStall(() => stallOf(watch));
+    this.#options.task.follow(watch);
     for await (const event of watch) apply(assignmentIn(event.kind === "put" ? event.entry : undefined));
   }
 
