@@ -220,8 +220,8 @@ export class CoreDriver<Result> {
   }
 
   /**
-   * A write that waits behind a checkpoint or a compaction counts from the end of that, which the disk has stored. After
-   * a pause of the process, it counts from the end of the pause.
+   * A write that waits behind a checkpoint or a compaction counts from the end of that, which the disk has stored.
+   * After a pause of the process, it counts from the end of the pause.
    */
   isDiskStalled(nowMs: number): boolean {
     const { disk, options } = this.state;

@@ -47,8 +47,6 @@ interface Contact {
   readonly term: Term;
   sinceMs: number;
   hasRead: boolean;
-  /** True if the leader's response to the last read did not arrive in time. */
-  isFar: boolean;
   firstIndex: Index | undefined;
 }
 
@@ -72,6 +70,8 @@ export class ReadProbe {
     index: undefined,
     sinceMs: 0,
   };
+  /** When a read last expired although the leader responds. */
+  #expiredMs = -Infinity;
   /** The longest time in one entry since the last read finished. */
   #excusedMs = 0;
   #checksSinceRead = 0;
@@ -93,7 +93,9 @@ export class ReadProbe {
 
   /** True if the node is not current because the leader's responses to its reads keep arriving too late. */
   get isFar(): boolean {
-    return this.#isLagging && this.#contact?.isFar === true;
+    const { nowMs, options } = this.#ports.driver.state;
+    // The next read starts at once. If it has not expired too by now, it only waits for entries.
+    return this.#isLagging && nowMs - this.#expiredMs < 3 * options.electionTimeoutMaxMs;
   }
 
   /**
@@ -128,9 +130,7 @@ export class ReadProbe {
     const term = state.leader === undefined || isBehind(state) ? undefined : state.currentTerm;
     if (term !== this.#contact?.term) {
       this.#contact =
-        term === undefined
-          ? undefined
-          : { term, sinceMs: nowMs, hasRead: false, isFar: false, firstIndex: undefined };
+        term === undefined ? undefined : { term, sinceMs: nowMs, hasRead: false, firstIndex: undefined };
       this.#isLagging = false;
     }
     this.#timeEntry(nowMs);
@@ -170,23 +170,22 @@ export class ReadProbe {
       () => {
         this.#isReading = false;
         this.#isDue = true;
-        contact.isFar = this.#hasLateResponses(startMs);
+        this.#refused(startMs);
       },
     );
   }
 
   /** A read also expires if the leader does not respond at all, as while it catches up after a restart. */
-  #hasLateResponses(startMs: number): boolean {
+  #refused(startMs: number): void {
     const { state, readResponseMs } = this.#ports.driver;
     const hasExpired = state.nowMs - startMs >= state.options.electionTimeoutMaxMs;
-    return hasExpired && state.nowMs - readResponseMs < this.#limitMs;
+    if (hasExpired && state.nowMs - readResponseMs < this.#limitMs) this.#expiredMs = state.nowMs;
   }
 
   #finished(contact: Contact, startMs: number): void {
     const nowMs = this.#ports.clock.nowMs();
     const excusedMs = this.#excusedMs;
     this.#excusedMs = 0;
-    contact.isFar = false;
     if (!this.hasCaughtUp) {
       // The time of a slow restart must not count towards a warning.
       contact.sinceMs = nowMs;

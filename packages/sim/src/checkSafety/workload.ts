@@ -148,8 +148,8 @@ export class CommandWorkload implements Workload {
             resolve({ kind: "ok", result });
           },
           (error: unknown) => {
-            if (!acceptError(this.#instances.history, `client ${client}`, error, ["ABORTED", "TOO_LARGE"]))
-              return;
+            const { history } = this.#instances;
+            if (!acceptError(history, `client ${client}`, error, ["ABORTED", "TOO_LARGE"])) return;
             resolve({ kind: error.outcome === "none" ? "failed" : "unknown", reason: error.code });
           },
         )

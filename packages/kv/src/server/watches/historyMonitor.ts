@@ -1,6 +1,6 @@
 /**
- * Warns if writes replace the whole history faster than a watch leaves a node that has fallen behind. Such a watch would
- * end with `COMPACTED`, however quiet its own keys are.
+ * Warns if writes replace the whole history faster than a watch leaves a node that has fallen behind. Such a watch
+ * would end with `COMPACTED`, however quiet its own keys are.
  */
 import type { Clock } from "@quorate/base";
 import { currentLimitMs } from "@quorate/raft/internal";
