@@ -95,17 +95,10 @@ describe("a model", () => {
   });
 });
 
-describe("a test that has checked nothing fails", () => {
-  it("if its job has a typo", async () => {
-    const run = inWorld((world) => {
-      world.process("a", ({ cluster }) => cluster.election("x").lead((lease) => Object(lease).chek()));
-      return world.sleep(1_000);
-    });
-    await expect(run).rejects.toThrow("chek is not a function");
+it("a test fails if its job has a typo", async () => {
+  const run = inWorld((world) => {
+    world.process("a", ({ cluster }) => cluster.election("x").lead((lease) => Object(lease).chek()));
+    return world.sleep(1_000);
   });
-
-  it("if it does not wait", async () => {
-    const run = inWorld(async (world) => world.always("c", () => true));
-    await expect(run).rejects.toThrow("it checked nothing");
-  });
+  await expect(run).rejects.toThrow("chek is not a function");
 });

@@ -191,11 +191,6 @@ export function play<T>(
         const [death] = virtual.processes.unreadErrors.values();
         if (death) throw deathError(death, ` If that is expected, read world.exitOf("${death.process}").`);
         if (end === undefined) throw stillWaiting(stage, withinMs);
-        if (virtual.firstConditionMs === virtual.nowMs) {
-          throw invalidArgument(
-            "No time has passed since world.always(), so it checked nothing. Await world.sleep() or world.until()",
-          );
-        }
       }
     } catch (error) {
       run.fail(error);

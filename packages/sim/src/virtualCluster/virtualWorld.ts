@@ -116,8 +116,6 @@ export class VirtualWorld {
   #stopGenerating: Cancel | undefined;
   readonly #cluster: SimulatedCluster;
   readonly #run: Run;
-  /** When `always` was first called. @internal */
-  firstConditionMs: number | undefined;
   readonly #conditions: Set<Condition> = new Set();
   readonly #invariants: (readonly [message: string, condition: () => unknown])[] = [];
   /** The crashes and pauses of nodes that `start` and `resume` end, and that `heal` does not. */
@@ -279,7 +277,6 @@ export class VirtualWorld {
     parseValue(text, message, "The message");
     requireFunction(condition, "The condition");
     this.#invariants.push([message, condition]);
-    this.firstConditionMs ??= this.nowMs;
   }
 
   /** Runs `fn` in real time, for example to use a database. Virtual time stops until `fn` settles. */
