@@ -94,11 +94,3 @@ describe("a model", () => {
     expect(() => check({ key: (() => {}) as never })).toThrow("key() that returned nothing");
   });
 });
-
-it("a test fails if its job has a typo", async () => {
-  const run = inWorld((world) => {
-    world.process("a", ({ cluster }) => cluster.election("x").lead((lease) => Object(lease).chek()));
-    return world.sleep(1_000);
-  });
-  await expect(run).rejects.toThrow("chek is not a function");
-});

@@ -1,3 +1,4 @@
+import assert from "node:assert/strict";
 import type { Readable } from "node:stream";
 import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -93,8 +94,8 @@ describe("the queries of a definition", () => {
     const { untestedQueries } = await check({
       size: (list) => list.length,
       at: (list, at: number) => list[at],
-      never: (list) => (list[1_000] as number).toFixed(),
-      sometimes: (list) => (list[1] as number).toFixed(),
+      never: (list) => list[1_000] ?? assert.fail("too short"),
+      sometimes: (list) => list[1] ?? assert.fail("too short"),
     });
     expect(untestedQueries).toEqual(["at", "never"]);
   });

@@ -169,7 +169,7 @@ export class ClientCalls {
   #callback(callback: Method, subject: string, site: CallSite): Method {
     const { grants, name, run } = this.#runtime;
     const rethrow = (error: unknown): never => {
-      run.failIfBug(error, true);
+      run.failIfBug(error);
       this.#countJob(callback, -1);
       if (this.#runtime.isAlive) {
         const remark = { topic: "callbackError", value: brief(error, 64) } as const;

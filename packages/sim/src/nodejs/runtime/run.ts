@@ -117,14 +117,14 @@ export class Run {
 
   /**
    * Fails the run if `error` is an assertion of `node:assert`, Chai, Vitest or Jest, because a retry or a restart would
-   * hide it. If `isRetried`, so does a programming error that occurs before the first fault.
+   * hide it. In a search, so does a programming error that occurs before the first fault.
    */
-  failIfBug(error: unknown, isRetried: boolean = this.isSearch): void {
+  failIfBug(error: unknown): void {
     const { name, code, cause } = propertiesOf(error);
     // `fetch` reports a failure of the network as a TypeError with a cause.
     const isMistake =
       (name === "TypeError" && !cause) || name === "ReferenceError" || code === "INVALID_ARGUMENT";
-    if (isAssertion(error) || (isMistake && isRetried && this.story.faults === 0)) this.fail(error);
+    if (isAssertion(error) || (isMistake && this.isSearch && this.story.faults === 0)) this.fail(error);
   }
 
   /** Counts a step of the current event. Returns an error if the event seems never to end. */
