@@ -63,7 +63,7 @@ it("a node that restarts too far from its leader names the round trip", () =>
     let isFar = true;
     using _ = vi.spyOn(CoreDriver.prototype, "push").mockImplementation(function (this: never, event) {
       const isLate = isFar && event.kind === "received" && event.message.kind === "readIndexResponse";
-      if (isLate) setTimeout(() => push.call(this, event), 400);
+      if (isLate) world.clock.after(400, () => push.call(this, event));
       else push.call(this, event);
     });
     world.crash(far);
