@@ -27,6 +27,7 @@ export {
   type ScriptedFault,
   timedKinds,
 } from "./faults/fault.ts";
+export { cutsExcept } from "./faults/partitions.ts";
 export {
   faultWeights,
   healthyProfile,

@@ -50,6 +50,12 @@ export function cutsBetween(...groups: readonly (readonly string[])[]): readonly
   return groups.flatMap((these, at) => both(between(these, groups.slice(at + 1).flat())));
 }
 
+/** Returns the paths to cut, so that only `links` work between `nodes`. */
+export function cutsExcept(nodes: readonly string[], links: readonly (readonly string[])[]): readonly Path[] {
+  const isLinked = (path: Path): boolean => links.some((link) => path.every((node) => link.includes(node)));
+  return between(nodes, nodes).filter((path) => path[0] !== path[1] && !isLinked(path));
+}
+
 /** Returns true for a fault of the network that would affect nothing, as in a cluster of one node. */
 export function hasNoPath(fault: Fault): boolean {
   if (fault.kind !== "partition") return "to" in fault && fault.from === fault.to;

@@ -1,4 +1,5 @@
 import type { Path } from "../faults/fault.ts";
+import { cutsExcept } from "../faults/partitions.ts";
 import { healthyProfile } from "../faults/profile.ts";
 import type { ClientOperation, ScheduledOperation } from "../workloads/operation.ts";
 import { type Schedule, scheduleVersion } from "./schedule.ts";
@@ -56,12 +57,8 @@ export function partitionSchedule(seed: number, partition: ScriptedPartition, du
 }
 
 /** `l1` is on the smallest side, and `l2` on the largest. With links, both reach every node. */
-function pathsOf(topology: Topology): { readonly groups: string[][] } | { readonly cuts: Path[] } {
-  if ("links" in topology) {
-    const { nodes, links } = topology;
-    const paths = nodes.flatMap((from) => nodes.filter((to) => to !== from).map((to): Path => [from, to]));
-    return { cuts: paths.filter((path) => !links.some((link) => path.every((node) => link.includes(node)))) };
-  }
+function pathsOf(topology: Topology): { readonly groups: string[][] } | { readonly cuts: readonly Path[] } {
+  if ("links" in topology) return { cuts: cutsExcept(topology.nodes, topology.links) };
   const bySize = topology.sides.toSorted((one, other) => one.length - other.length);
   const clientsOf = (side: unknown): string[] =>
     side === bySize[0] ? ["l1"] : side === bySize.at(-1) ? ["l2"] : [];

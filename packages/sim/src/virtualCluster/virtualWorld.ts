@@ -23,6 +23,7 @@ import { type ClientOptions, resolveClientOptions } from "@quorate/client/intern
 import type { NodeCluster } from "@quorate/node";
 import {
   connectClient,
+  cutsExcept,
   deploymentKinds,
   describeFault,
   type Fault,
@@ -406,10 +407,7 @@ export class VirtualWorld {
       }
       for (const name of link) this.#host(name);
     }
-    const cuts = this.#hostNames
-      .flatMap((from) => this.#hostNames.map((to) => [from, to] as const))
-      .filter(([from, to]) => from !== to && !links.some((link) => link.includes(from) && link.includes(to)));
-    return this.inject({ kind: "partition", cuts });
+    return this.inject({ kind: "partition", cuts: cutsExcept(this.#hostNames, links) });
   }
 
   /**
