@@ -13,7 +13,7 @@ import { describe, expect, it, onTestFinished, vi } from "vitest";
 import * as names from "../../packages/sim/src/nodejs/privateNames.ts";
 import { callerFiles } from "../../packages/sim/src/story/callSites.ts";
 import { filesBelow, isCode, root } from "../tidy/repoFiles.ts";
-import { mask } from "../tidy/sourceText.ts";
+import { syntaxOf } from "../tidy/syntax.ts";
 
 interface Resource {
   readonly kind: names.ResourceKind;
@@ -229,11 +229,12 @@ it("no other file of the simulator uses a private name", () => {
     /node:internal|(?<=[."]|[{,]\s+(?=\w+: (?![A-Z]|string|unknown)))_(?!(read|writev?|final|destroy)\b)[a-z]\w+/g;
   const uses = filesBelow(`${root}/packages/sim/src`)
     .filter((file) => isCode(file) && !file.path.endsWith("privateNames.ts"))
-    .flatMap(
-      ({ path, text }) =>
-        mask(text)
-          .withStrings.match(privateName)
-          ?.map((name) => `${path}: ${name}`) ?? [],
-    );
+    .flatMap((file) => {
+      const code = syntaxOf(file).comments.reduceRight(
+        (text, { start, end }) => text.slice(0, start) + text.slice(end),
+        file.text,
+      );
+      return code.match(privateName)?.map((name) => `${file.path}: ${name}`) ?? [];
+    });
   expect(uses).toEqual([]);
 });

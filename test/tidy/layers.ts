@@ -8,7 +8,7 @@
  */
 import { posix } from "node:path";
 import type { RepoFile } from "./repoFiles.ts";
-import { type Import, importsOf, mask } from "./sourceText.ts";
+import { type Import, importsOf } from "./syntax.ts";
 
 /** The allowed dependencies of each package folder. `node:` modules are allowed outside the pure layers. */
 const packages: Readonly<Record<string, readonly string[]>> = {
@@ -212,7 +212,7 @@ function packageViolation(file: RepoFile, specifier: string): string | undefined
  * accepted error codes, the linearizability checker, the partition shapes, the random generator and free ports.
  */
 function blackBoxViolations(file: RepoFile): string[] {
-  return importsOf(mask(file.text))
+  return importsOf(file)
     .filter(({ specifier }) =>
       /^@quorate\/(?!sim-cluster\/(errors|linearizability|partitions|random)$)|^quorate\/internal(?!\/freePorts$)|\/packages\//.test(
         specifier,
@@ -225,7 +225,7 @@ function blackBoxViolations(file: RepoFile): string[] {
 export function layeringViolations(file: RepoFile): string[] {
   if (file.path.startsWith("jepsen-lite/")) return blackBoxViolations(file);
   if (!/^packages\/[^/]+\/src\//.test(file.path)) return [];
-  return importsOf(mask(file.text)).flatMap(({ specifier }) => {
+  return importsOf(file).flatMap(({ specifier }) => {
     const violation = specifier.startsWith(".")
       ? relativeViolation(file, specifier)
       : packageViolation(file, specifier);
@@ -243,9 +243,9 @@ function subfolderIn(parent: string, path: string): string | undefined {
 export function upwardImports(files: readonly RepoFile[], orders = folderOrder): string[] {
   const sources = files.filter(({ path }) => /^packages\/[^/]+\/src\/.*\.tsx?$/.test(path));
   const imports = new Map(
-    sources.map(({ path, text }) => {
-      const relative = importsOf(mask(text)).filter(({ specifier }) => specifier.startsWith("."));
-      return [path, relative.map(({ specifier }) => resolveRelative(path, specifier))];
+    sources.map((file) => {
+      const relative = importsOf(file).filter(({ specifier }) => specifier.startsWith("."));
+      return [file.path, relative.map(({ specifier }) => resolveRelative(file.path, specifier))];
     }),
   );
   const parents = new Set(sources.map(({ path }) => posix.dirname(posix.dirname(path))));
@@ -325,7 +325,7 @@ export function loadedWith(
   for (const path of chains.keys()) {
     const file = byPath.get(path);
     if (file === undefined) continue;
-    for (const loaded of importsOf(mask(file.text))) if (!loaded.erased && !loaded.lazy) follow(path, loaded);
+    for (const loaded of importsOf(file)) if (!loaded.erased && !loaded.lazy) follow(path, loaded);
   }
   return found;
 }

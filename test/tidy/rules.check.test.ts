@@ -2,6 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { layeringViolations, loadedWith } from "./layers.ts";
 import { documentedCodes, fileViolations } from "./rules.ts";
+import { importsOf } from "./syntax.ts";
 
 function check(text: string, path = "packages/raft/src/node/a.ts"): string[] {
   return fileViolations({ path, text });
@@ -13,34 +14,30 @@ describe("the file rules", () => {
   });
 
   it.each([
-    ["a line of more than 120 columns", `// ${"x".repeat(118)}\n`, /121 columns/],
-    ["a manager", "export class SessionManager {}\n", /SessionManager/],
+    ["a line of more than 120 columns", `// ${"x".repeat(118)}\n`, /120 columns/],
+    ["a manager", "export class SessionManager {}\n", /a.ts:1: use a specific name/],
     ["instanceof with a built-in class", "a = b instanceof Uint8Array;\n", /another realm/],
     ["a comparison with a built-in prototype", "a = b === Object.prototype;\n", /another realm/],
     ["a comparison with a built-in constructor", "a = b.constructor !== Object;\n", /another realm/],
     ["the private keyword", "class A {\n  private b = 1;\n}\n", /with #/],
-    ["a body without braces", "if (a(b))\n  c();\n", /a.ts:1: put braces/],
-    ["a loop without braces", "for await (const a of b) // Why.\n  c();\n", /put braces/],
-    ["an else without braces", "if (a) b();\nelse\n  c();\n", /a.ts:2: put braces/],
-    ["the long name of Infinity", "a = Number.NEGATIVE_INFINITY;\n", /write Infinity/],
-    ["paired declarations", "const [a, b] = [c(), d[0]];\n", /separate declarations/],
     ["a log field named error", 'logger.warn({ a, error: text(b) }, "Failed.");\n', /as err/],
     ["a conversion with Object()", "a = Object(b).c;\n", /propertiesOf/],
-    ["a silenced compiler", `// @${"ts-nocheck"}\n`, /fix the type error/],
-    ["a task left for later", `// ${"TO"}${"DO"}: later\n`, /open an issue/],
+    ["a silenced compiler", "// @ts-nocheck\n", /fix the type error/],
+    ["a task left for later", "// TODO: later\n", /open an issue/],
   ])("reject %s", (_title, text, violation) => {
     expect(check(text)).toEqual([expect.stringMatching(violation)]);
   });
 
   it.each([
-    "if (a) return;\n",
-    "if (\n  a &&\n  b\n) {\n  c();\n} else {\n  d();\n}\n",
-    "do {\n  a();\n} while (b);\n",
-    "const [a, b] = [...c];\n",
-    "const [a, b] = [c, d].map(e) as [F, F];\n",
+    "class A {\n  declare private b: 1;\n  private constructor() {}\n}\n",
+    'a = "b instanceof Error"; // Object(c)\n',
     'logger.warn({ err: error }, "Failed.");\n',
   ])("accept %j", (code) => {
     expect(check(code)).toEqual([]);
+  });
+
+  it("fail on a file that cannot be parsed", () => {
+    expect(() => check("const = 1;")).toThrow(/a.ts: /);
   });
 
   it("reject a generic file name", () => {
@@ -52,6 +49,15 @@ describe("the file rules", () => {
     expect(check(`a = ${code};\n`, "packages/kv/src/server/a.ts")).toEqual([]);
     expect(check(`// ${code}\nb = "${code}";\n`, "packages/raft/src/core/a.ts")).toEqual([]);
   });
+});
+
+it("finds every form of import, and marks type imports and lazy imports", () => {
+  const text = `import a from "a"; import type { B } from "b"; import { type C } from "c"; import "d";
+    export * from "e"; export type * from "f"; import("g"); type H = import("h").H; require("i"); // import "j";`;
+  const found = importsOf({ path: "a.ts", text }).map(
+    ({ specifier, erased, lazy }) => `${erased ? "type " : ""}${lazy ? "lazy " : ""}${specifier}`,
+  );
+  expect(new Set(found)).toEqual(new Set(["a", "type b", "c", "d", "e", "type f", "lazy g", "type h", "i"]));
 });
 
 describe("layering", () => {

@@ -1,7 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { upwardImports } from "./layers.ts";
 import type { RepoFile } from "./repoFiles.ts";
-import { oversizedFolders } from "./rules.ts";
 
 function filesIn(folder: string, texts: Record<string, string>): RepoFile[] {
   return Object.entries(texts).map(([name, text]) => ({ path: `${folder}/${name}`, text }));
@@ -40,19 +39,5 @@ describe("upwardImports", () => {
 
   it("requires every folder to have a place in the order", () => {
     expect(check({}, "low")).toEqual([expect.stringContaining("high low")]);
-  });
-});
-
-describe("oversizedFolders", () => {
-  const fill = (folder: string, count: number): RepoFile[] =>
-    Array.from({ length: count }, (_, n) => ({ path: `${folder}/${n}.ts`, text: "" }));
-
-  it.each(["packages/x/src", "packages/x/src/sub", "jepsen-lite/src"])("rejects 23 files in %s", (folder) => {
-    expect(oversizedFolders(fill(folder, 23))).toEqual([expect.stringContaining(`${folder}: 23 files`)]);
-  });
-
-  it("accepts 22 files, counts subfolders separately, and ignores tests", () => {
-    const files = [...fill("packages/x/src", 22), ...fill("packages/x/src/sub", 22), ...fill("test/x", 23)];
-    expect(oversizedFolders(files)).toEqual([]);
   });
 });

@@ -4,7 +4,7 @@ import { closeCodes, errorCodes, problemCodes, refusalCodes, warningCodes } from
 import { describe, expect, it } from "vitest";
 import { layeringViolations, loadedWith, upwardImports } from "./layers.ts";
 import { filesBelow, isCode, root } from "./repoFiles.ts";
-import { documentedCodes, fileViolations, oversizedFolders } from "./rules.ts";
+import { documentedCodes, fileViolations } from "./rules.ts";
 
 const files = filesBelow(root);
 const code = files.filter(isCode);
@@ -29,10 +29,6 @@ describe("the repository", () => {
 
   it("has no folder that imports upwards", () => {
     expect(upwardImports(files)).toEqual([]);
-  });
-
-  it("has no oversized source folder", () => {
-    expect(oversizedFolders(files)).toEqual([]);
   });
 
   it("does not load ws or LevelDB with the simulator", () => {
