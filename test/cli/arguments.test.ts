@@ -1,18 +1,21 @@
 import { describe, expect, it } from "vitest";
-import { runAccess } from "../../packages/cli/src/commands/access.ts";
+import { nameOf } from "../../packages/cli/src/commandSpec.ts";
 import { completionScript } from "../../packages/cli/src/commands/completion.ts";
 import { connectionOptions } from "../../packages/cli/src/commands/connection.ts";
-import { commandTable } from "../../packages/cli/src/commandTable.ts";
 import { UsageError } from "../../packages/cli/src/errors.ts";
 import { nodeFlags } from "../../packages/cli/src/node/flags.ts";
 import { errorContextOf, type Invocation, parseInvocation } from "../../packages/cli/src/program.ts";
+import { commandTable } from "../../packages/cli/src/table/index.ts";
+import { commandGroup } from "../harness/cliCommands.ts";
+
+const runRole = commandGroup("role");
 
 function parse(...args: string[]): Invocation {
   return parseInvocation(args, nodeFlags);
 }
 
 describe("the command line", () => {
-  it.each<[string[], Partial<Extract<Invocation, { kind: "command" }>>]>([
+  it.each<[string[], object]>([
     [["put", "greeting", "hello"], { command: "put", positionals: ["greeting", "hello"], options: {} }],
     [["put", "k", "-"], { command: "put", positionals: ["k", "-"] }],
     [["put", "--", "-k", "--v"], { command: "put", positionals: ["-k", "--v"] }],
@@ -23,7 +26,7 @@ describe("the command line", () => {
     [["get", "-5"], { positionals: ["-5"] }],
     [
       ["--json", "lease", "--limit", "1", "list", "--", "-x"],
-      { positionals: ["list", "-x"], options: { json: true, limit: "1" } },
+      { positionals: ["-x"], options: { json: true, limit: "1" } },
     ],
     [["list"], { command: "list", positionals: [] }],
     [["list", "jobs/", "--keys-only"], { positionals: ["jobs/"], options: { "keys-only": true } }],
@@ -34,7 +37,8 @@ describe("the command line", () => {
       { positionals: ["n", "rm", "--json"], options: { try: true } },
     ],
   ])("parses %j", (args, expected) => {
-    expect(parse(...args)).toMatchObject({ kind: "command", ...expected });
+    const parsed = parse(...args);
+    expect({ ...parsed, command: parsed.kind === "command" && nameOf(parsed.spec) }).toMatchObject(expected);
   });
 
   it("accepts the common ways to request help and the version", () => {
@@ -125,7 +129,7 @@ describe("the command line", () => {
   });
 
   it.each(["bash", "zsh", "fish"])("lists subcommand options in the %s completion", (shell) => {
-    expect(completionScript(shell)).toMatch(/"lease break .*--delay --force/);
+    expect(completionScript(commandTable, shell)).toMatch(/"lease break .*--delay --force/);
   });
 
   it("accepts endpoints without a scheme", () => {
@@ -137,7 +141,7 @@ describe("the command line", () => {
 });
 
 it("refuses to grant a role the empty prefix without --all", async () => {
-  const granting = runAccess("role", ["grant", "app", "write", ""], {
+  const granting = runRole(["grant", "app", "write", ""], {
     endpoints: "127.0.0.1:1",
     timeout: "50ms",
   });

@@ -1,11 +1,11 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { commandTable } from "../../packages/cli/src/commandTable.ts";
-import { exitCodesOf } from "../../packages/cli/src/help.ts";
+import { exitCodesOf } from "../../packages/cli/src/commandSpec.ts";
 import { parseConfig } from "../../packages/cli/src/node/configFile.ts";
 import { nodeFlags } from "../../packages/cli/src/node/flags.ts";
 import { optionTable } from "../../packages/cli/src/optionTable.ts";
+import { commandTable } from "../../packages/cli/src/table/index.ts";
 
 const page: string = readFileSync(
   join(import.meta.dirname, "..", "..", "docs", "reference", "command.md"),

@@ -118,7 +118,7 @@ describe("the command line", () => {
     const file = `${temporaryDirectory()}/pem`;
     writeFileSync(file, certificate + key);
     const run = (path: string) =>
-      runImport(["etcd", "host:1"], {
+      runImport(["host:1"], {
         "source-cert": file,
         "source-key": file,
         "source-user": "a",

@@ -1,6 +1,5 @@
 import { type ErrorCode, errorCodes, QuorateError } from "@quorate/base";
 import { describe, expect, it } from "vitest";
-import { commandTable } from "../../packages/cli/src/commandTable.ts";
 import {
   CommandFailure,
   errorCodeOf,
@@ -10,6 +9,7 @@ import {
   UsageError,
 } from "../../packages/cli/src/errors.ts";
 import { parseInvocation } from "../../packages/cli/src/program.ts";
+import { commandTable } from "../../packages/cli/src/table/index.ts";
 
 function helpText(command: string | undefined): string {
   const parsed = parseInvocation(["help", ...(command?.split(" ") ?? [])]);

@@ -2,10 +2,12 @@ import type { ClusterStatus, KeyValue } from "@quorate/client";
 import { join } from "@quorate/node";
 import { describe, expect, it, vi } from "vitest";
 import { nodeTable } from "../../packages/cli/src/cluster/reporters.ts";
-import { statusAsJson, statusLines } from "../../packages/cli/src/commands/admin.ts";
 import { pageAsJson, pairAsJson, pairAsLine, parseDescription } from "../../packages/cli/src/commands/kv.ts";
-import { runQueue } from "../../packages/cli/src/commands/queue.ts";
+import { statusAsJson, statusLines } from "../../packages/cli/src/commands/status.ts";
 import { textTable } from "../../packages/cli/src/textTable.ts";
+import { commandGroup } from "../harness/cliCommands.ts";
+
+const runQueue = commandGroup("queue");
 
 function pairOf(key: string, value: unknown, format: KeyValue["format"], bytes: Uint8Array): KeyValue {
   const keyBytes = Buffer.from(key);

@@ -11,8 +11,11 @@ import { join } from "quorate";
 import { freePortBlock } from "quorate/internal/freePorts";
 import { type RaftNodeOptions, type StateMachine, startNode } from "quorate/raft";
 import { expect, it, onTestFinished, vi } from "vitest";
-import { runRebuild, runSnapshot } from "../../packages/cli/src/commands/maintenance.ts";
+import { runRebuild } from "../../packages/cli/src/commands/maintenance.ts";
+import { commandGroup } from "../harness/cliCommands.ts";
 import { filesEnding, fingerprint, flipByte, temporaryDirectory } from "../harness/temporaryDirectory.ts";
+
+const runSnapshot = commandGroup("snapshot");
 
 const patiently = { timeout: 30_000, interval: 10 };
 const full = { tags: ["full"] };
@@ -66,10 +69,10 @@ async function addTo({ node }: TestNode, address: string): Promise<TestNode> {
   return b;
 }
 
-async function outputOf(command: () => Promise<number>): Promise<string> {
+async function outputOf(command: () => Promise<unknown>): Promise<string> {
   using write = vi.spyOn(process.stdout, "write").mockReturnValue(true);
   using _progress = vi.spyOn(process.stderr, "write").mockReturnValue(true);
-  expect(await command()).toBe(0);
+  expect((await command()) ?? 0).toBe(0);
   const output = write.mock.calls.map(([chunk]) => chunk).join("");
   expect(output).not.toMatch(storeWords);
   return output;

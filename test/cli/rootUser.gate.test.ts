@@ -12,9 +12,11 @@ import {
 import { dirname } from "node:path";
 import { join } from "quorate";
 import { beforeEach, expect, it, vi } from "vitest";
-import { runSnapshot } from "../../packages/cli/src/commands/maintenance.ts";
+import { commandGroup } from "../harness/cliCommands.ts";
 import { quorate, quorateCommand } from "../harness/real/nodeProcess.ts";
 import { fingerprint, temporaryDirectory } from "../harness/temporaryDirectory.ts";
+
+const runSnapshot = commandGroup("snapshot");
 
 const owner = 1234;
 const asNodeA = ["--id", "a", "--listen", "ws://127.0.0.1:7101"];

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import type { Worker } from "node:worker_threads";
 import * as sim from "@quorate/sim/internal";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import type { ParsedOptions } from "../../packages/cli/src/program.ts";
+import type { ParsedOptions } from "../../packages/cli/src/optionTable.ts";
 import { requireBuiltInOperations, simOptions } from "../../packages/cli/src/sim/options.ts";
 import { failureLines, listLines, reportFailure, SimTally } from "../../packages/cli/src/sim/report.ts";
 import { runSeeds } from "../../packages/cli/src/sim/seedPool.ts";

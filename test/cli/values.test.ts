@@ -7,12 +7,16 @@ import type { Cluster, Value } from "@quorate/client";
 import type { ClientCluster } from "@quorate/client/internal";
 import { join } from "@quorate/node";
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
+import type { Run } from "../../packages/cli/src/commandSpec.ts";
 import * as connection from "../../packages/cli/src/commands/connection.ts";
-import { runGroup } from "../../packages/cli/src/commands/group.ts";
 import { runDelete, runGet, runList, runPut, runTxn } from "../../packages/cli/src/commands/kv.ts";
-import { runLease, runSession } from "../../packages/cli/src/commands/lease.ts";
-import { runQueue } from "../../packages/cli/src/commands/queue.ts";
-import type { ParsedOptions } from "../../packages/cli/src/program.ts";
+import type { ParsedOptions } from "../../packages/cli/src/optionTable.ts";
+import { commandGroup } from "../harness/cliCommands.ts";
+
+const runGroup = commandGroup("group");
+const runLease = commandGroup("lease");
+const runQueue = commandGroup("queue");
+const runSession = commandGroup("session");
 
 let cluster: Awaited<ReturnType<typeof join>>;
 
@@ -29,7 +33,7 @@ beforeEach(() => {
 
 /** Returns the standard output of a command. */
 async function run(
-  command: typeof runPut,
+  command: Run,
   positionals: readonly string[],
   options: ParsedOptions = {},
   input: Uint8Array | string = "",
@@ -261,7 +265,7 @@ it("a command says if it did less than it seems to", async () => {
   await using _lease = await cluster.lease.acquire("noted");
   await using _member = await cluster.group("noted").join();
   const one = { limit: "1", json: true } as const;
-  const cases: [typeof runPut, string[], ParsedOptions, RegExp][] = [
+  const cases: [Run, string[], ParsedOptions, RegExp][] = [
     [runQueue, ["list"], one, /More may exist/],
     [runQueue, ["peek", "noted"], one, /More may exist/],
     [runLease, ["list"], one, /More may exist/],

@@ -87,7 +87,7 @@ const packages: Readonly<Record<string, readonly string[]>> = {
  * The files beside the subfolders have no fixed place, but an import counts even if it passes through them.
  */
 const folderOrder: Readonly<Record<string, string>> = {
-  "cli/src": "lease node sim cluster commands demo",
+  "cli/src": "lease node sim cluster commands demo table",
   "cli/src/commands": "cert import",
   "client/src": "api encoding supervision fencing rpc session lease kv recipes metrics",
   "client/src/recipes": "group queue schedule shards",

@@ -22,13 +22,15 @@ import { join } from "@quorate/node";
 import { type WebSocketNetworkOptions, websocketNetwork } from "@quorate/transport";
 import { clientHello, onBehalfOf } from "@quorate/transport/links";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import { runCert } from "../../packages/cli/src/commands/cert/command.ts";
 import { CertificateDirectory } from "../../packages/cli/src/commands/cert/directory.ts";
 import { issueTimeOf } from "../../packages/transport/src/websocket/issueTime.ts";
+import { commandGroup } from "../harness/cliCommands.ts";
 import { withPorts } from "../harness/internals.ts";
 import { authority, certificate, key } from "./certificates.ts";
 import { until } from "./harness.ts";
 import { closeAll, dialled, dialOptions, failure, listen, open, secret, side } from "./tcp.ts";
+
+const runCert = commandGroup("cert");
 
 let dir = "";
 let certs: CertificateDirectory;

@@ -1,5 +1,6 @@
 /** The shape of a row in the table of commands, and the parts that many rows share. */
-import { type Flags, type OptionName, optionTable } from "./optionTable.ts";
+import { exitCodes } from "./errors.ts";
+import { type Flags, type OptionName, optionTable, type ParsedOptions } from "./optionTable.ts";
 
 export const inheritedCredential: string =
   "CMD inherits the environment, including a credential such as QUORATE_TOKEN or QUORATE_SECRET.\n" +
@@ -19,7 +20,36 @@ export const connection: readonly OptionName[] = [
 
 export const writing: readonly OptionName[] = ["no-fence", ...connection];
 
-export interface CommandSpec {
+export const conditionFailed = "the condition did not hold";
+export const unknownWrite =
+  "the cluster is unavailable or the command timed out; the write may have taken effect";
+export const newerData = "the data needs a newer release";
+export const storageFault: string = `a write or sync failed, data is lost, or ${newerData}`;
+
+/** Runs a command with its positional arguments. Resolves with the exit code, or with nothing for success. */
+export type Run = (words: readonly string[], options: ParsedOptions) => Promise<number> | Promise<void>;
+
+/** Lets rows name the functions of a module that loads only if one of them runs. This keeps the start quick. */
+export function lazily<Module>(
+  load: () => Promise<Module>,
+): (name: { [Name in keyof Module]: Module[Name] extends Run ? Name : never }[keyof Module]) => Run {
+  return (name) => async (words, options) =>
+    (await ((await load())[name] as Run)(words, options)) ?? exitCodes.done;
+}
+
+/** The commands that the help lists under one heading. */
+export interface Task {
+  readonly heading: string;
+  readonly commands: readonly CommandSpec[];
+}
+
+export type CommandSpec = Description &
+  (
+    | { readonly run: Run; readonly subcommands?: undefined }
+    | { readonly subcommands: readonly CommandSpec[] }
+  );
+
+interface Description {
   /** The name and arguments, in commander's syntax. */
   readonly usage: string;
   readonly about: string;
@@ -31,7 +61,12 @@ export interface CommandSpec {
   readonly example?: string;
   /** The exit codes of this command, besides those that `exitCodesOf` adds. */
   readonly exitCodes?: Readonly<Record<number, string>>;
-  readonly subcommands?: readonly CommandSpec[];
+  /** The optional peer dependencies of `quorate` that the command needs. */
+  readonly packages?: readonly string[];
+}
+
+export function nameOf({ usage }: CommandSpec): string {
+  return usage.replace(/ .*/, "");
 }
 
 /** Returns the flags of a command. Most flags of `quorate node` derive from the options of `join()`. */
@@ -41,4 +76,23 @@ export function flagsOf(spec: Partial<CommandSpec>, nodeFlags: Flags): Flags {
     return [name, { ...flag, about: spec.optionDescriptions?.[name] ?? flag.about }];
   });
   return { ...(spec.usage === "node" ? nodeFlags : {}), ...Object.fromEntries(own) };
+}
+
+/** Returns the exit codes that a command can return, with their meanings. */
+export function exitCodesOf({
+  exitCodes: own,
+  options,
+  usage,
+}: CommandSpec): Readonly<Record<number, string>> {
+  // The low codes of `lock` are those of its child. See `runnerExitCodeOf`.
+  if (usage.startsWith("lock ")) return own ?? {};
+  // A command that runs a child waits for the cluster without a time limit.
+  const canTimeOut = options?.includes("endpoints") && !usage.endsWith("<CMD...>");
+  return {
+    0: "success",
+    1: "failure",
+    2: "invalid usage",
+    ...(canTimeOut && { 3: "the cluster is unavailable, or the command timed out" }),
+    ...own,
+  };
 }

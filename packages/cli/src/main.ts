@@ -1,7 +1,4 @@
-/**
- * The entry point of `quorate`. Commands must be imported lazily, so that a node starts quickly. Every error
- * becomes a message on standard error and an exit code.
- */
+/** The entry point of `quorate`. Every error becomes a message on standard error and an exit code. */
 
 import { closeSync, fstatSync, writeFileSync, writeSync } from "node:fs";
 import { isatty } from "node:tty";
@@ -35,87 +32,8 @@ async function run(invocation: Invocation): Promise<number> {
     process.stdout.write(`${release}\n`);
     return exitCodes.done;
   }
-  requireOptionalPackages(invocation.command);
-  return runCommand(invocation);
-}
-
-async function printCompletion(shell: string | undefined): Promise<number> {
-  process.stdout.write((await import("./commands/completion.ts")).completionScript(shell));
-  return exitCodes.done;
-}
-
-type CommandCall = Extract<Invocation, { command: unknown }>;
-
-async function runCommand({ command, options, positionals }: CommandCall): Promise<number> {
-  switch (command) {
-    case "node":
-      return (await import("./node/command.ts")).runNode(options);
-    case "cluster":
-      return (await import("./cluster/command.ts")).runCluster(options);
-    case "put":
-      return (await import("./commands/kv.ts")).runPut(positionals, options);
-    case "get":
-      return (await import("./commands/kv.ts")).runGet(positionals, options);
-    case "delete":
-      return (await import("./commands/kv.ts")).runDelete(positionals, options);
-    case "list":
-      return (await import("./commands/kv.ts")).runList(positionals, options);
-    case "watch":
-      return (await import("./commands/kv.ts")).runWatch(positionals, options);
-    case "txn":
-      return (await import("./commands/kv.ts")).runTxn(positionals, options);
-    case "limits":
-      return (await import("./commands/admin.ts")).runLimits(options);
-    case "status":
-      return (await import("./commands/admin.ts")).runStatus(options);
-    case "health":
-      return (await import("./commands/health.ts")).runHealth(options);
-    case "ok-to-stop":
-      return (await import("./commands/health.ts")).runOkToStop(options);
-    case "completion":
-      return printCompletion(positionals[0]);
-    case "upgrade":
-      return (await import("./commands/admin.ts")).runUpgrade(options);
-    case "transfer":
-      return (await import("./commands/admin.ts")).runTransfer(positionals, options);
-    case "member":
-      return (await import("./commands/admin.ts")).runMember(positionals, options);
-    case "user":
-    case "role":
-      return (await import("./commands/access.ts")).runAccess(command, positionals, options);
-    case "snapshot":
-      return (await import("./commands/maintenance.ts")).runSnapshot(positionals, options);
-    case "import":
-      return (await import("./commands/import/command.ts")).runImport(positionals, options);
-    case "rebuild":
-      return (await import("./commands/maintenance.ts")).runRebuild(positionals, options);
-    case "cert":
-      return (await import("./commands/cert/command.ts")).runCert(positionals, options);
-    case "doctor":
-      return (await import("./commands/maintenance.ts")).runDoctor(positionals, options);
-    case "lock":
-      return (await import("./commands/lock.ts")).runLock(positionals, options);
-    case "schedule":
-      return (await import("./commands/schedule.ts")).runSchedule(positionals, options);
-    case "group":
-      return (await import("./commands/group.ts")).runGroup(positionals, options);
-    case "namespace":
-      return (await import("./commands/namespace.ts")).runNamespace(positionals, options);
-    case "queue":
-      return (await import("./commands/queue.ts")).runQueue(positionals, options);
-    case "shards":
-      return (await import("./commands/lease.ts")).runShards(positionals, options);
-    case "lease":
-      return (await import("./commands/lease.ts")).runLease(positionals, options);
-    case "session":
-      return (await import("./commands/lease.ts")).runSession(positionals, options);
-    case "sim":
-      return (await import("./sim/command.ts")).runSim(options);
-    case "demo":
-      return (await import("./demo/command.ts")).runDemo(positionals);
-    default:
-      throw new Error(`The command ${command} has no implementation.`);
-  }
+  requireOptionalPackages(invocation.spec);
+  return (await invocation.run(invocation.positionals, invocation.options)) ?? exitCodes.done;
 }
 
 function report(error: unknown, { command, json }: ErrorContext): void {

@@ -125,3 +125,9 @@ export interface Flag {
 export type Flags = Readonly<Record<string, Flag>>;
 
 export const optionTable: Readonly<Record<OptionName, Flag>> = definitions;
+
+/** Maps each given option to its value, or to `true` if the option takes no value. */
+export type ParsedOptions = Readonly<Partial<Record<OptionName, string | true>>>;
+
+/** Joins the values of a repeatable option. No argument can contain this character. */
+export const valueSeparator = "\0";

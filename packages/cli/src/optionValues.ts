@@ -20,12 +20,15 @@ import { maxStartRevision } from "@quorate/protocol";
 import type { CredentialOptions, TlsOptions } from "@quorate/transport";
 import { endpoint, fullAddress } from "@quorate/transport/client";
 import { UsageError } from "./errors.ts";
-import type { OptionName } from "./optionTable.ts";
-import type { ParsedOptions } from "./program.ts";
+import { type OptionName, type ParsedOptions, valueSeparator } from "./optionTable.ts";
 
 export function textOption(options: ParsedOptions, name: OptionName): string | undefined {
   const value = options[name];
   return typeof value === "string" ? value : undefined;
+}
+
+export function repeatedValues(options: ParsedOptions, name: OptionName): string[] {
+  return textOption(options, name)?.split(valueSeparator) ?? [];
 }
 
 export function formattedOption<Value>(

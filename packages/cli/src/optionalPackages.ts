@@ -1,18 +1,13 @@
 /** The packages that only one command needs. They are optional peer dependencies of `quorate`. */
 import { createRequire } from "node:module";
 import { errorCode, release } from "@quorate/base";
+import { type CommandSpec, nameOf } from "./commandSpec.ts";
 import { CommandFailure, exitCodes } from "./errors.ts";
 
-const packagesOf: Readonly<Record<string, readonly string[]>> = {
-  cert: ["@peculiar/x509", "reflect-metadata"],
-  demo: ["@electric-sql/pglite"],
-  import: ["@grpc/grpc-js"],
-  sim: ["@quorate/sim"],
-};
-
-/** Throws a `CommandFailure` with the install command if `command` needs a package that is not installed. */
-export function requireOptionalPackages(command: string): void {
-  const missing = packagesOf[command]?.filter((name) => !isInstalled(name)) ?? [];
+/** Throws a `CommandFailure` with the install command if a command needs a package that is not installed. */
+export function requireOptionalPackages(spec: CommandSpec): void {
+  const command = nameOf(spec);
+  const missing = spec.packages?.filter((name) => !isInstalled(name)) ?? [];
   if (missing.length === 0) return;
   const sources = missing.map((name) => (name === "@quorate/sim" ? `${name}@${release}` : name));
   const tarball = `\nIf quorate came from a tarball, run instead: npm install ./quorate-sim-${release}.tgz`;

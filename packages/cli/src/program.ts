@@ -4,30 +4,19 @@ import { existsSync, readFileSync } from "node:fs";
 import { parseArgs } from "node:util";
 import { pathProblem } from "@quorate/base";
 import { Command, CommanderError } from "commander";
-import { type CommandSpec, flagsOf } from "./commandSpec.ts";
-import { commandTable } from "./commandTable.ts";
+import { type CommandSpec, exitCodesOf, flagsOf, nameOf, type Run } from "./commandSpec.ts";
 import { UsageError } from "./errors.ts";
-import { commandsByTask, exitCodeLines } from "./help.ts";
-import { type Flags, type OptionName, optionTable } from "./optionTable.ts";
-
-/** Maps each given option to its value, or to `true` if the option takes no value. See also `repeatedValues`. */
-export type ParsedOptions = Readonly<Partial<Record<OptionName, string | true>>>;
-
-/** Joins the values of a repeatable option. No argument can contain this character. */
-const valueSeparator = "\0";
-
-export function repeatedValues(options: ParsedOptions, name: OptionName): string[] {
-  const joined = options[name];
-  return typeof joined === "string" ? joined.split(valueSeparator) : [];
-}
+import { type Flags, optionTable, type ParsedOptions, valueSeparator } from "./optionTable.ts";
+import { commandTable, tasks } from "./table/index.ts";
 
 export type Invocation =
   | { readonly kind: "help"; readonly text: string }
   | { readonly kind: "version" }
   | {
       readonly kind: "command";
-      readonly command: string;
-      /** The positional arguments. If there is a subcommand, its name is the first element. */
+      /** The row of the top-level command. */
+      readonly spec: CommandSpec;
+      readonly run: Run;
       readonly positionals: readonly string[];
       readonly options: ParsedOptions;
     };
@@ -111,10 +100,12 @@ export function parseInvocation(args: readonly string[], nodeFlags: Flags = {}):
       subcommandTerm: (command) => `${command.name()} ${command.usage().replace(/\[options\] ?/, "")}`,
     })
     .addHelpText("after", firstExamples);
-  for (const [heading, spec] of commandsByTask()) {
-    addCommand(program.commandsGroup(heading), spec, args, nodeFlags, (parsed) => {
-      invocation = parsed;
-    });
+  for (const { heading, commands } of tasks) {
+    for (const spec of commands) {
+      addCommand(program.commandsGroup(`${heading}:`), spec, args, nodeFlags, (run, positionals, options) => {
+        invocation = { kind: "command", spec, run, positionals, options };
+      });
+    }
   }
   program.helpCommand("help [command]", "Show the options, examples and exit codes of a command");
   try {
@@ -160,7 +151,7 @@ function hintFor({ code }: CommanderError, [command = "", ...rest]: readonly str
 }
 
 function examplesOf(parent: string, spec: CommandSpec): readonly string[] {
-  const path = `${parent} ${spec.usage.split(" ")[0]}`;
+  const path = `${parent} ${nameOf(spec)}`;
   return (
     spec.subcommands?.flatMap((child) => examplesOf(path, child)) ??
     (spec.example ?? "").split("\n").map((example) => `  ${path} ${example}`.trimEnd())
@@ -172,7 +163,7 @@ function addCommand(
   spec: CommandSpec,
   args: readonly string[],
   nodeFlags: Flags,
-  accept: (invocation: Invocation) => void,
+  accept: (run: Run, words: readonly string[], options: ParsedOptions) => void,
 ): void {
   const command = parent.command(spec.usage).description(spec.about);
   const group = parent.parent === null ? [] : [parent.name()];
@@ -187,7 +178,8 @@ function addCommand(
   command.showHelpAfterError(`${usage}${notes.trimEnd()}`);
   command.addHelpText("after", `${notes}\nExamples:\n${examplesOf(prefix, spec).join("\n")}`);
   if (spec.subcommands) return;
-  command.addHelpText("after", `\nExit codes:\n${exitCodeLines(spec).join("\n")}`);
+  const codes = Object.entries(exitCodesOf(spec)).map(([code, meaning]) => `${code.padStart(5)}  ${meaning}`);
+  command.addHelpText("after", `\nExit codes:\n${codes.join("\n")}`);
   command.action(() => {
     // Require `--` directly before CMD. Otherwise, `lock my job -- rm x` would run "job" under the lock "my".
     if (runsProgram && args.indexOf("--") + 1 !== args.length - command.args.length + own.length) {
@@ -197,8 +189,7 @@ function addCommand(
       const placeholder = command.registeredArguments[at]?.name() ?? "";
       return readWord(word, placeholder, placeholder);
     });
-    const [name = "", ...positionals] = [...group, command.name(), ...words];
-    accept({ kind: "command", command: name, positionals, options });
+    accept(spec.run, words, options);
   });
 }
 

@@ -28,17 +28,20 @@ export function noteLimit(rows: readonly unknown[], limit: number): void {
   process.stderr.write(`quorate: Showing the first ${limit} results. More may exist. See --limit.\n`);
 }
 
+/** Prints the lines or, with `--json`, the object. An array becomes one JSON object per line. */
+export function print({ json }: { readonly json?: unknown }, value: object, lines: readonly unknown[]): void {
+  const shown = json ? [value].flat().map((item) => JSON.stringify(item)) : lines;
+  process.stdout.write(shown.map((line) => `${line}\n`).join(""));
+}
+
 /** Prints a table, or one JSON object per line. Control characters in cells become spaces. */
 export function printRows<Row>(
   rows: readonly Row[],
   columns: Readonly<Record<string, (row: Row) => unknown>>,
-  { json }: { readonly json?: unknown },
+  options: { readonly json?: unknown },
   asJson: (row: Row) => unknown = (row) => row,
 ): void {
   const cellsOf = (row: Row): string[] =>
     Object.values(columns).map((cell) => String(cell(row)).replace(/\p{Cc}/gu, " "));
-  const lines = json
-    ? rows.map((row) => JSON.stringify(asJson(row)))
-    : textTable(Object.keys(columns), rows.map(cellsOf));
-  process.stdout.write(lines.map((line) => `${line}\n`).join(""));
+  print(options, rows.map(asJson), options.json ? [] : textTable(Object.keys(columns), rows.map(cellsOf)));
 }

@@ -1,6 +1,6 @@
 /** The link between the leader n1 and the voter n2 is broken, while all other links work. */
 import { expect, it, vi } from "vitest";
-import { statusLines } from "../../../packages/cli/src/commands/admin.ts";
+import { statusLines } from "../../../packages/cli/src/commands/status.ts";
 import { type Replicas, withReplicas } from "../../harness/simulated/autopilot.ts";
 
 /**

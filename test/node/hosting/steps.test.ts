@@ -11,7 +11,7 @@ import { type Command, type CommandResult, encodeProposal, type Origin } from "@
 import { asIndex, asTerm } from "@quorate/raft";
 import { connect } from "quorate";
 import { beforeEach, describe, expect, it, vi } from "vitest";
-import { statusLines } from "../../../packages/cli/src/commands/admin.ts";
+import { statusLines } from "../../../packages/cli/src/commands/status.ts";
 import { QueryGuard } from "../../../packages/node/src/hosting/queryGuard.ts";
 import { hashMachineState, loadState, saveState } from "../../../packages/node/src/hosting/savedState.ts";
 import { toMessage } from "../../harness/notices.ts";

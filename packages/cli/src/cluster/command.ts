@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { holdingTimers } from "@quorate/base";
-import type { ParsedOptions } from "../program.ts";
+import type { ParsedOptions } from "../optionTable.ts";
 import { serverStderr, serverStdout } from "../serverOutput.ts";
 import { lockDataDir, resolveClusterData } from "./dataDirectory.ts";
 import type { SupervisorEvent } from "./events.ts";
@@ -22,7 +22,7 @@ import { Supervisor } from "./supervisor.ts";
  */
 const sameSignalMs = 250;
 
-export async function runCluster(given: ParsedOptions): Promise<number> {
+export async function runCluster(_: unknown, given: ParsedOptions): Promise<number> {
   const options = clusterOptions(given);
   const dataDir = options.dataDir ?? mkdtempSync(join(tmpdir(), "quorate-"));
   try {

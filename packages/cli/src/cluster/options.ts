@@ -1,8 +1,8 @@
 import { resolve } from "node:path";
 import { UsageError } from "../errors.ts";
 import { logLevels } from "../node/logger.ts";
+import type { ParsedOptions } from "../optionTable.ts";
 import { choiceOption, integerOption, minRevisionOption, textOption } from "../optionValues.ts";
-import type { ParsedOptions } from "../program.ts";
 import type { NodeSpec } from "./nodeProcess.ts";
 
 export type NodeCount = 1 | 3 | 5;

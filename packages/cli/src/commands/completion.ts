@@ -1,12 +1,7 @@
 /** Generates shell completion scripts from the command table. */
-import { type CommandSpec, flagsOf } from "../commandSpec.ts";
-import { commandTable } from "../commandTable.ts";
+import { type CommandSpec, flagsOf, nameOf } from "../commandSpec.ts";
 import { UsageError } from "../errors.ts";
 import { nodeFlags } from "../node/flags.ts";
-
-function nameOf({ usage }: CommandSpec): string {
-  return usage.replace(/ .*/, "");
-}
 
 /** Pairs each command path with its completions. The longest paths come first. */
 function rules(path: string, spec: Partial<CommandSpec>): [path: string, words: string][] {
@@ -19,7 +14,7 @@ function rules(path: string, spec: Partial<CommandSpec>): [path: string, words: 
   ];
 }
 
-export function completionScript(shell: string | undefined): string {
+export function completionScript(commandTable: readonly CommandSpec[], shell: string | undefined): string {
   const all = rules("", { subcommands: commandTable });
   const cases = all.map(([path, words]) => `    "${path}"*) choices="${words}" ;;`).join("\n");
   const choose = (typed: string): string =>

@@ -5,8 +5,10 @@
 
 import { type ClientCluster, withClientVariables } from "@quorate/client/internal";
 import type { CredentialOptions, TokenOptions } from "@quorate/transport";
+import type { Run } from "../commandSpec.ts";
 import { quorateError } from "../errors.ts";
 import { type InheritedLease, inheritedLeases } from "../lease/inherited.ts";
+import type { ParsedOptions } from "../optionTable.ts";
 import {
   addressIn,
   credentialFile,
@@ -15,7 +17,6 @@ import {
   textOption,
   tlsOption,
 } from "../optionValues.ts";
-import type { ParsedOptions } from "../program.ts";
 
 /** The endpoints that `quorate cluster` listens on by default. */
 export const localEndpoints: readonly string[] = [7101, 7102, 7103].map((port) => `ws://127.0.0.1:${port}`);
@@ -105,6 +106,14 @@ export async function withFencedCluster<Result>(
       "writes and needs read permission. To write without a fence, add --no-fence.";
     throw Object.assign(error as Error, { message });
   }
+}
+
+/** The part of a command that uses the cluster. */
+export type Use = (cluster: ClientCluster, words: readonly string[], options: ParsedOptions) => Promise<void>;
+
+/** Makes a command of `use`. If it writes, pass `withFencedCluster`. */
+export function connected(use: Use, connect: typeof withFencedCluster = withCluster): Run {
+  return (words, options) => connect(connectionOptions(options), (cluster) => use(cluster, words, options));
 }
 
 const fenceCodes: readonly string[] = ["STALE_TERM", "CLUSTER_CHANGED", "PERMISSION_DENIED"];

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { escapeControls, type WarningCode } from "@quorate/base";
 import type { ClusterStatus, MemberList, NodeReport } from "@quorate/client";
 import { CommandFailure, exitCodes } from "../errors.ts";
-import type { ParsedOptions } from "../program.ts";
+import type { ParsedOptions } from "../optionTable.ts";
 import { type ConnectionOptions, connectionOptions, withCluster } from "./connection.ts";
 
 const pollMs = 100;
@@ -39,14 +39,13 @@ function unavailable(sentences: readonly string[]): CommandFailure {
   return new CommandFailure(exitCodes.unavailable, escapeControls(sentences.join(" ")));
 }
 
-export async function runHealth(options: ParsedOptions): Promise<number> {
+export async function runHealth(_: unknown, options: ParsedOptions): Promise<void> {
   const connection = connectionOptions(options);
   await waitUntilPassed(
     connection,
     (status) => clusterFailure(status) ?? nodeFailure(status, connection.endpoints),
   );
   process.stdout.write(options.json ? '{"healthy":true}\n' : "healthy\n");
-  return exitCodes.done;
 }
 
 /** Returns a failure if no node at `endpoints` is ready, or if a machine has diverged on one of them. */
@@ -63,14 +62,13 @@ export function nodeFailure(
   );
 }
 
-export async function runOkToStop(options: ParsedOptions): Promise<number> {
+export async function runOkToStop(_: unknown, options: ParsedOptions): Promise<void> {
   // A full store is no obstacle, because a restart does not change it.
   await waitUntilPassed(
     connectionOptions(options),
     (status, members) => safetyFailure(status) ?? quorumFailure(status, members),
   );
   process.stdout.write(options.json ? '{"okToStop":true}\n' : "ok to stop one voter\n");
-  return exitCodes.done;
 }
 
 /** Returns a failure if the cluster could lose its quorum when one more voter stops. */

@@ -21,13 +21,13 @@ import {
   recipeRange,
 } from "@quorate/protocol";
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
+import type { ParsedOptions } from "../optionTable.ts";
 import { choiceOption, durationOption, integerOption, limitOption, textOption } from "../optionValues.ts";
-import type { ParsedOptions } from "../program.ts";
 import { asField } from "../textTable.ts";
 import { connectionOptions, withCluster, withFencedCluster } from "./connection.ts";
 import { formatOfNewValue, noteType, valueAsLine, valueIn } from "./values.ts";
 
-export async function runPut(positionals: readonly string[], options: ParsedOptions): Promise<number> {
+export async function runPut(positionals: readonly string[], options: ParsedOptions): Promise<void> {
   const [key = "", given = ""] = positionals;
   const connection = connectionOptions(options);
   const isPermanent = /^never$/i.test(textOption(options, "ttl")?.trim() ?? "");
@@ -61,7 +61,6 @@ export async function runPut(positionals: readonly string[], options: ParsedOpti
   });
   if (inferred !== undefined) noteType(inferred, input);
   process.stdout.write(options.json ? `${JSON.stringify({ revision })}\n` : `${revision}\n`);
-  return exitCodes.done;
 }
 
 function requireCondition(
@@ -87,7 +86,7 @@ export function writeCondition(options: ParsedOptions): WriteOptions {
   return ifRevision === undefined ? {} : { ifRevision };
 }
 
-export async function runGet(positionals: readonly string[], options: ParsedOptions): Promise<number> {
+export async function runGet(positionals: readonly string[], options: ParsedOptions): Promise<void> {
   const [key = ""] = positionals;
   const pair = await withCluster(connectionOptions(options), (cluster) =>
     cluster.kv.get(key, revisionOption(options)),
@@ -100,7 +99,6 @@ export async function runGet(positionals: readonly string[], options: ParsedOpti
   } else {
     process.stdout.write(pair.bytes);
   }
-  return exitCodes.done;
 }
 
 /** Returns advice if `key` ends with a separator, and so was probably meant as a prefix. */
@@ -142,7 +140,7 @@ function selectedPrefix(key: string | undefined, options: ParsedOptions): string
   return options.all ? "" : textOption(options, "prefix");
 }
 
-export async function runDelete(positionals: readonly string[], options: ParsedOptions): Promise<number> {
+export async function runDelete(positionals: readonly string[], options: ParsedOptions): Promise<void> {
   const [key = ""] = positionals;
   const prefix = selectedPrefix(positionals[0], options);
   if (prefix !== undefined && options["if-revision"]) {
@@ -157,13 +155,12 @@ export async function runDelete(positionals: readonly string[], options: ParsedO
   if (options.json) process.stdout.write(`${JSON.stringify({ deleted })}\n`);
   if (deleted === false) throw notFound(key, "--prefix PREFIX");
   if (!options.json) process.stdout.write(`${Number(deleted)}\n`);
-  return exitCodes.done;
 }
 
 /** All keys but the records of recipes. */
 const applicationKeys: readonly KeySet[] = [{ to: recipeRange.from }, { from: recipeRange.to }];
 
-export async function runList(positionals: readonly string[], options: ParsedOptions): Promise<number> {
+export async function runList(positionals: readonly string[], options: ParsedOptions): Promise<void> {
   const [prefix = ""] = positionals;
   const keysOnly = options["keys-only"] === true;
   const limit = limitOption(options);
@@ -188,7 +185,6 @@ export async function runList(positionals: readonly string[], options: ParsedOpt
   if (next !== undefined && !options.json) {
     process.stderr.write(`quorate: More keys exist. For the next page, add --cursor ${next}\n`);
   }
-  return exitCodes.done;
 }
 
 export function pageAsJson(page: Page, keysOnly: boolean): object {
@@ -207,7 +203,7 @@ export function pairAsLine(pair: KeyValue, keysOnly: boolean): string {
   return `${key}\t${valueAsLine(pair.value)}`;
 }
 
-export async function runWatch(positionals: readonly string[], options: ParsedOptions): Promise<number> {
+export async function runWatch(positionals: readonly string[], options: ParsedOptions): Promise<void> {
   const [key = ""] = positionals;
   const prefix = selectedPrefix(positionals[0], options);
   const keys: KeySet = prefix === undefined ? { key } : { prefix };
@@ -229,7 +225,6 @@ export async function runWatch(positionals: readonly string[], options: ParsedOp
     } catch (error) {
       if (!readerGone.signal.aborted) throw error;
     }
-    return exitCodes.done;
   });
 }
 

@@ -9,8 +9,8 @@ import { runGuarded } from "../lease/guardedChild.ts";
 import { inheritedLeases, passOn } from "../lease/inherited.ts";
 import { Interruption } from "../lease/interruption.ts";
 import type { CommandResult, GuardedCommand } from "../lease/watchdogProtocol.ts";
+import type { ParsedOptions } from "../optionTable.ts";
 import { durationOption } from "../optionValues.ts";
-import type { ParsedOptions } from "../program.ts";
 import { connectionOptions, withCluster } from "./connection.ts";
 
 const defaultTtlMs = 15_000;

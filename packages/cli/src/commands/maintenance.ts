@@ -7,10 +7,10 @@ import { isNodeId } from "@quorate/raft";
 import type { Report } from "@quorate/storage";
 import { connection } from "../commandSpec.ts";
 import { exitCodes, UsageError } from "../errors.ts";
-import type { OptionName } from "../optionTable.ts";
+import type { OptionName, ParsedOptions } from "../optionTable.ts";
 import { addressIn, minRevisionOption, textOption } from "../optionValues.ts";
-import type { ParsedOptions } from "../program.ts";
 import { progressPrinter } from "../progress.ts";
+import { print } from "../textTable.ts";
 import { connectionOptions, withCluster } from "./connection.ts";
 import { refuseRootInForeignDirectory } from "./rootUser.ts";
 
@@ -22,13 +22,7 @@ const addNodesAdvice =
   "Start each other node with an empty directory, an empty state machine and the new cluster's id as joins. " +
   "Then add it with changeMembers().";
 
-export async function runSnapshot(positionals: readonly string[], given: ParsedOptions): Promise<number> {
-  const [action = "", file = ""] = positionals;
-  if (action === "save") return save(file, given);
-  return action === "inspect" ? inspect(file, given) : restore(file, given);
-}
-
-async function save(file: string, given: ParsedOptions): Promise<number> {
+export async function runSave([file = ""]: readonly string[], given: ParsedOptions): Promise<void> {
   const directory = textOption(given, "data-dir");
   const { saveDirectory, saveLog, saveStoreSnapshot } = await import("@quorate/node/restore");
   if (directory !== undefined) {
@@ -36,16 +30,15 @@ async function save(file: string, given: ParsedOptions): Promise<number> {
     requireOneNode(directory);
     const saveFrom = (await isOfApplication(directory)) ? saveLog : saveDirectory;
     printSummary(await saveFrom(directory, file, progressOf(given)), given);
-    return exitCodes.done;
+    return;
   }
   const summary = await withCluster(connectionOptions(given), async (cluster) =>
     saveStoreSnapshot(await cluster.snapshot(), file, progressOf(given)),
   );
   printSummary(summary, given);
-  return exitCodes.done;
 }
 
-async function inspect(file: string, given: ParsedOptions): Promise<number> {
+export async function runInspect([file = ""]: readonly string[], given: ParsedOptions): Promise<void> {
   const { inspectLog, inspectSnapshot } = await import("@quorate/node/restore");
   const { inspectSnapshotFile } = await import("@quorate/storage");
   const found = await inspectSnapshotFile(file);
@@ -53,10 +46,9 @@ async function inspect(file: string, given: ParsedOptions): Promise<number> {
     await (found.membership.isApplication ? inspectLog(file, found) : inspectSnapshot(file, found)),
     given,
   );
-  return exitCodes.done;
 }
 
-async function restore(file: string, given: ParsedOptions): Promise<number> {
+export async function runRestore([file = ""]: readonly string[], given: ParsedOptions): Promise<void> {
   const usage = "restore FILE --data-dir DIR --id ID --listen ADDRESS";
   const dataDir = requiredOption(given, "data-dir", usage);
   const nodeId = requiredOption(given, "id", usage);
@@ -72,7 +64,7 @@ async function restore(file: string, given: ParsedOptions): Promise<number> {
   if (found.membership.isApplication) {
     refuseStoreOptions(given, file);
     const cluster = await restoreLog(file, found, { directory: dataDir, nodeId, address, onProgress });
-    return printResult(given, cluster, [
+    return print(given, cluster, [
       `Restored to ${dataDir} as the first member of a new cluster, ${cluster.clusterId}, with entries up to ${cluster.lastIncluded.index}.`,
       oneNodeAdvice,
       "If the state machine has files from the old cluster, move them away, because they may be newer than the backup.",
@@ -88,7 +80,7 @@ async function restore(file: string, given: ParsedOptions): Promise<number> {
     minRevision,
     onProgress,
   });
-  return printResult(given, cluster, [
+  return print(given, cluster, [
     `Restored to ${dataDir} as the first member of a new cluster, ${cluster.clusterId}.`,
     ...formatNewCluster(cluster),
     oneNodeAdvice,
@@ -96,11 +88,6 @@ async function restore(file: string, given: ParsedOptions): Promise<number> {
     "Add the node's usual options, such as its credentials and the --peers list of all nodes.",
     `Then start any other nodes with empty directories and the same --peers. Without autopilot, use --seeds ${quotedForShell(address)}.`,
   ]);
-}
-
-function printResult(given: ParsedOptions, json: object, lines: readonly string[]): number {
-  process.stdout.write(`${given.json ? JSON.stringify(json) : lines.join("\n")}\n`);
-  return exitCodes.done;
 }
 
 async function isOfApplication(directory: string): Promise<boolean> {
@@ -126,7 +113,7 @@ function progressOf(given: ParsedOptions): OnProgress | undefined {
 
 function printSummary(summary: SnapshotSummary | LogSummary, given: ParsedOptions): void {
   const { path, bytes, checksum } = summary;
-  printResult(given, summary, [
+  print(given, summary, [
     `${path}: verified, ${bytes} bytes, checksum ${checksum.toString(16).padStart(8, "0")}`,
     ...("commands" in summary ? logLines(summary) : storeLines(summary)),
   ]);
@@ -174,8 +161,7 @@ function refuseOptions(given: ParsedOptions, names: readonly OptionName[], actio
   if (wrong !== undefined) throw new UsageError(`quorate snapshot ${action} does not take --${wrong}.`);
 }
 
-export async function runRebuild(positionals: readonly string[], given: ParsedOptions): Promise<number> {
-  const [directory = ""] = positionals;
+export async function runRebuild([directory = ""]: readonly string[], given: ParsedOptions): Promise<void> {
   const listen = textOption(given, "listen");
   const address = listen === undefined ? undefined : listenAddress(listen);
   requireOneNode(directory);
@@ -217,7 +203,7 @@ export async function runRebuild(positionals: readonly string[], given: ParsedOp
   const { record, cluster } = isApplication
     ? { record: await rebuildLog(found, options), cluster: undefined }
     : await rebuildDirectory(found, options);
-  return printResult(given, record, [
+  return print(given, record, [
     `Node ${nodeId} is the only member of a new cluster, ${record.to.clusterId}, with entries up to ${record.from.index}.`,
     ...record.from.damage,
     ...(cluster === undefined ? [machineAdvice(record.from)] : formatNewCluster(cluster)),
@@ -236,7 +222,7 @@ async function dismissRollback(
   directory: string,
   isApplication: boolean,
   given: ParsedOptions,
-): Promise<number> {
+): Promise<void> {
   const { inspectDirectory, openDirectory } = await import("@quorate/storage");
   const { identity, startupOutcome, verdict } = await inspectDirectory(directory, latestClusterVersion);
   if (startupOutcome === "refused") throw new UsageError(verdict);
@@ -253,10 +239,7 @@ async function dismissRollback(
   }
   const log = await openDirectory(directory, { nodeId, random: systemRandom(), isApplication });
   await log.setRollbackReport(undefined).finally(() => log.close());
-  process.stdout.write(
-    `${given.json ? JSON.stringify({ nodeId }) : "Dismissed the report. Start the node as before."}\n`,
-  );
-  return exitCodes.done;
+  print(given, { nodeId }, ["Dismissed the report. Start the node as before."]);
 }
 
 export async function runDoctor(positionals: readonly string[], options: ParsedOptions): Promise<number> {

@@ -1,16 +1,15 @@
-/** `quorate namespace` measures and deletes the data of a namespace. */
-import { exitCodes } from "../errors.ts";
-import type { ParsedOptions } from "../program.ts";
-import { connectionOptions, withFencedCluster } from "./connection.ts";
+import type { Run } from "../commandSpec.ts";
+import { print } from "../textTable.ts";
+import { connected, withFencedCluster } from "./connection.ts";
 
-export async function runNamespace(positionals: readonly string[], options: ParsedOptions): Promise<number> {
-  const [action, prefix = ""] = positionals;
-  const bytes = await withFencedCluster(connectionOptions(options), async (cluster) => {
-    const namespace = cluster.namespace(prefix);
-    const used = await namespace.usage();
-    if (action === "remove") await namespace.remove();
-    return used;
-  });
-  process.stdout.write(`${options.json ? JSON.stringify({ bytes }) : bytes}\n`);
-  return exitCodes.done;
-}
+export const runUsage: Run = connected(async (cluster, [prefix = ""], options) => {
+  const bytes = await cluster.namespace(prefix).usage();
+  print(options, { bytes }, [bytes]);
+});
+
+export const runRemove: Run = connected(async (cluster, [prefix = ""], options) => {
+  const namespace = cluster.namespace(prefix);
+  const bytes = await namespace.usage();
+  await namespace.remove();
+  print(options, { bytes }, [bytes]);
+}, withFencedCluster);

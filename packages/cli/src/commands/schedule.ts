@@ -11,54 +11,93 @@ import type {
   ScheduleRun,
 } from "@quorate/client";
 import { isAhead, isScheduleState, scheduleKey } from "@quorate/protocol";
+import type { Run } from "../commandSpec.ts";
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
 import { runGuarded } from "../lease/guardedChild.ts";
 import { forwardedSignals } from "../lease/interruption.ts";
 import type { GuardedCommand } from "../lease/watchdogProtocol.ts";
+import type { ParsedOptions } from "../optionTable.ts";
 import { durationOption, formattedOption, integerOption, limitOption, textOption } from "../optionValues.ts";
-import type { ParsedOptions } from "../program.ts";
-import { noteLimit, printRows } from "../textTable.ts";
+import { noteLimit, print, printRows } from "../textTable.ts";
 import { pastTimeFormat } from "../times.ts";
-import { connectionOptions, withFencedCluster } from "./connection.ts";
+import { connected, withFencedCluster } from "./connection.ts";
 import { guardedCommand, UnreachableWarning, waitingOptions, withLeases } from "./lock.ts";
 
-export async function runSchedule(positionals: readonly string[], options: ParsedOptions): Promise<number> {
-  const [action, name = "", argument = "", ...argv] = positionals;
-  if (action === "run") return runReplica(name, argument, argv, options);
-  const limit = limitOption(options, action === "show" ? 20 : Infinity);
-  const waitMs = durationOption(options, "wait");
+/** With a session, a write is applied exactly once. */
+const withSession: typeof withFencedCluster = (options, use) =>
+  withFencedCluster(options, use, { session: true });
+
+async function existing(cluster: Cluster, name: string): Promise<ScheduleControl> {
+  const schedule = cluster.schedule(name);
+  return (await schedule.info()) === undefined ? notFound(name) : schedule;
+}
+
+export const runList: Run = connected(async (cluster, [prefix = ""], options) => {
+  const limit = limitOption(options, Infinity);
+  const schedules = await cluster.listSchedules({ prefix, limit });
+  printRows(schedules, infoColumns, options);
+  noteLimit(schedules, limit);
+});
+
+export const runShow: Run = connected(async (cluster, [name = ""], options) => {
+  const limit = limitOption(options, 20);
+  const schedule = cluster.schedule(name);
+  const info = (await schedule.info()) ?? notFound(name);
+  const history = await schedule.history({ limit });
+  printRows([{ ...info, history }], infoColumns, options);
+  if (options.json || history.length === 0) return;
+  process.stdout.write("\n");
+  printRows(history, recordColumns, options);
+});
+
+export const runTrigger: Run = connected(async (cluster, [name = ""], options) => {
+  const request = runRequest(options);
   const scheduledMs = formattedOption(options, "at", pastTimeFormat);
-  if (action === "trigger" && options.force && scheduledMs === undefined) {
-    throw new UsageError("--force requires --at.");
-  }
-  if (action === "rewind" && (name === "") !== (options.all === true)) {
+  if (options.force && scheduledMs === undefined) throw new UsageError("--force requires --at.");
+  const schedule = await existing(cluster, name);
+  printRun(
+    await schedule.trigger({ ...request, ...(scheduledMs !== undefined && { scheduledMs }) }),
+    options,
+  );
+}, withSession);
+
+export const runRetry: Run = connected(async (cluster, [name = "", id = ""], options) => {
+  const request = runRequest(options);
+  printRun(await (await existing(cluster, name)).retry(id, request), options);
+}, withSession);
+
+export const runCancel: Run = connected(async (cluster, [name = "", id = ""]) => {
+  if (await (await existing(cluster, name)).cancel(id)) return;
+  const message = `Schedule ${JSON.stringify(name)} has no active run ${JSON.stringify(id)}.`;
+  throw new CommandFailure(exitCodes.notFound, message);
+}, withSession);
+
+export const runPause: Run = connected(async (cluster, [name = ""]) => {
+  await (await existing(cluster, name)).pause();
+}, withSession);
+
+export const runResume: Run = connected(async (cluster, [name = ""]) => {
+  await (await existing(cluster, name)).resume();
+}, withSession);
+
+export const runRewind: Run = connected(async (cluster, [name = ""], options) => {
+  if ((name === "") !== (options.all === true)) {
     throw new UsageError("Specify either NAME, or --all to rewind every schedule that is ahead.");
   }
-  await withFencedCluster(
-    connectionOptions(options),
-    async (cluster) => {
-      if (action === "list") {
-        const schedules = await cluster.listSchedules({ prefix: name, limit });
-        printRows(schedules, infoColumns, options);
-        return noteLimit(schedules, limit);
-      }
-      if (options.all) return rewindAll(cluster, options);
-      const schedule = cluster.schedule(name);
-      if (action === "remove") return void ((await schedule.remove()) || notFound(name));
-      const info = (await schedule.info()) ?? notFound(name);
-      if (action === "show") return show(schedule, info, limit, options);
-      if (action === "pause" || action === "resume" || action === "rewind") return schedule[action]();
-      if (action === "cancel") return cancel(schedule, argument);
-      const request = { wait: waitMs !== undefined, timeoutMs: waitMs, force: options.force === true };
-      const run =
-        action === "retry"
-          ? schedule.retry(argument, request)
-          : schedule.trigger({ ...request, ...(scheduledMs !== undefined && { scheduledMs }) });
-      return printRun(await run, options);
-    },
-    { session: true },
-  );
-  return exitCodes.done;
+  await (options.all ? rewindAll(cluster, options) : (await existing(cluster, name)).rewind());
+}, withSession);
+
+export const runRemove: Run = connected(async (cluster, [name = ""]) => {
+  if (!(await cluster.schedule(name).remove())) notFound(name);
+}, withSession);
+
+function runRequest(options: ParsedOptions): {
+  wait: boolean;
+  timeoutMs: number | undefined;
+  force: boolean;
+} {
+  const timeoutMs = durationOption(options, "wait");
+  return { wait: timeoutMs !== undefined, timeoutMs, force: options.force === true };
 }
 
 function notFound(name: string): never {
@@ -73,37 +112,18 @@ async function rewindAll(cluster: Cluster, options: ParsedOptions): Promise<void
     await Promise.all(ahead.map(({ key }) => cluster.schedule(key.slice(prefix.length)).rewind()));
     rewound += ahead.length;
   }
-  process.stdout.write(`${options.json ? JSON.stringify({ rewound }) : rewound}\n`);
+  print(options, { rewound }, [rewound]);
 }
 
 function printRun(run: string | RunRecord, options: ParsedOptions): void {
   if (typeof run === "string") {
-    process.stdout.write(`${options.json ? JSON.stringify({ id: run }) : run}\n`);
+    print(options, { id: run }, [run]);
     return;
   }
   printRows([run], recordColumns, options);
   if (run.status !== "completed") {
     throw new CommandFailure(exitCodes.failed, `Run ${run.id} has the status ${run.status}.`);
   }
-}
-
-async function cancel(schedule: ScheduleControl, id: string): Promise<void> {
-  if (await schedule.cancel(id)) return;
-  const message = `Schedule ${JSON.stringify(schedule.name)} has no active run ${JSON.stringify(id)}.`;
-  throw new CommandFailure(exitCodes.notFound, message);
-}
-
-async function show(
-  schedule: ScheduleControl,
-  info: ScheduleInfo,
-  limit: number,
-  options: ParsedOptions,
-): Promise<void> {
-  const history = await schedule.history({ limit });
-  printRows([{ ...info, history }], infoColumns, options);
-  if (options.json || history.length === 0) return;
-  process.stdout.write("\n");
-  printRows(history, recordColumns, options);
 }
 
 const timeText = (timeMs: number | null): string => (timeMs === null ? "-" : showTime(timeMs));
@@ -133,10 +153,8 @@ const recordColumns: Readonly<Record<string, (record: RunRecord) => unknown>> = 
       .join(" "),
 };
 
-function runReplica(
-  name: string,
-  cron: string,
-  argv: readonly string[],
+export function runReplica(
+  [name = "", cron = "", ...argv]: readonly string[],
   options: ParsedOptions,
 ): Promise<number> {
   const { ttlMs } = waitingOptions(options);

@@ -7,7 +7,7 @@ import { type Logger, sleep, systemClock } from "@quorate/base";
 import type { NodeCluster, NodeStatus } from "@quorate/node";
 import { dedicateProcess } from "@quorate/node/internal/tuning";
 import { errorMessage, exitCodeOf, exitCodes, quorateError } from "../errors.ts";
-import type { ParsedOptions } from "../program.ts";
+import type { ParsedOptions } from "../optionTable.ts";
 import { dashboardUrl, flushAndExit } from "../serverOutput.ts";
 import { nodeLogger } from "./logger.ts";
 import { type NodeOptions, nodeOptions } from "./options.ts";
@@ -29,7 +29,7 @@ type StopReason =
   | { readonly kind: "stop"; readonly why: string; readonly withinMs: number }
   | { readonly kind: "fault"; readonly error: unknown };
 
-export async function runNode(given: ParsedOptions): Promise<number> {
+export async function runNode(_: unknown, given: ParsedOptions): Promise<number> {
   dedicateProcess();
   const link = supervisorLink();
   try {

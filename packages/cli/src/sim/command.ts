@@ -2,8 +2,8 @@
 
 import type * as Sim from "@quorate/sim/internal";
 import { exitCodes } from "../errors.ts";
+import type { ParsedOptions } from "../optionTable.ts";
 import { readOptionFile, requireWritableFile } from "../optionValues.ts";
-import type { ParsedOptions } from "../program.ts";
 import { showStatus } from "../terminal.ts";
 import { asField } from "../textTable.ts";
 import { requireBuiltInOperations, type SimOptions, simOptions } from "./options.ts";
@@ -11,7 +11,7 @@ import { listLines, reportFailure, SimTally, storyLines, writeTimeline } from ".
 import { runSeeds } from "./seedPool.ts";
 import { runSeed, type SeedFailure, type SeedOutcome, type SeedTask } from "./seedRun.ts";
 
-export async function runSim(options: ParsedOptions): Promise<number> {
+export async function runSim(_: unknown, options: ParsedOptions): Promise<number> {
   const sim = await import("@quorate/sim/internal");
   if (options.list) {
     print(listLines(sim, options.json === true, options.probes === true));

@@ -1,9 +1,8 @@
 import { listFormat } from "@quorate/base";
 import type { Layer, ProfileName, Schedule, ScriptedPartition, Topology } from "@quorate/sim/internal";
 import { UsageError } from "../errors.ts";
-import type { OptionName } from "../optionTable.ts";
+import type { OptionName, ParsedOptions } from "../optionTable.ts";
 import { choiceOption, durationOption, textOption } from "../optionValues.ts";
-import type { ParsedOptions } from "../program.ts";
 
 export interface SimOptions {
   readonly from: number;

@@ -3,39 +3,44 @@ import { isIP } from "node:net";
 import { listFormat } from "@quorate/base";
 import { isAccessName } from "@quorate/protocol";
 import { isNodeId } from "@quorate/raft";
-import { exitCodes, UsageError } from "../../errors.ts";
+import type { Run } from "../../commandSpec.ts";
+import { UsageError } from "../../errors.ts";
 import { integerOption, textOption } from "../../optionValues.ts";
-import type { ParsedOptions } from "../../program.ts";
-import { textTable } from "../../textTable.ts";
+import { print, textTable } from "../../textTable.ts";
 import { CertificateDirectory } from "./directory.ts";
 import type { Subject } from "./issue.ts";
 
-export async function runCert(positionals: readonly string[], given: ParsedOptions): Promise<number> {
-  const [action, ...names] = positionals;
-  const directory = new CertificateDirectory(textOption(given, "certs-dir") ?? "certs");
-  const days = integerOption(given, "days", { from: 1, to: 36_500 });
-  if (action === "ca") await directory.createAuthority(days);
-  else if (action === "node") await directory.issue(names.map(parseNode), days);
-  else if (action === "client") await directory.issue(names.map(parseClient), days);
-  else if (action === "renew") await directory.renew(days);
-  else if (action === "rotate-ca") await directory.rotateAuthority(days);
-  else if (action === "retire-ca") directory.retireAuthorities();
-  const certificates = directory.list();
-  const lines = given.json
-    ? certificates.map((certificate) => JSON.stringify(certificate))
-    : textTable(
-        ["FILE", "NAME", "EXPIRES", "FINGERPRINT", "ISSUER", "HOSTS"],
-        certificates.map(({ file, name, expires, fingerprint, issuer, hosts }) => [
-          file,
-          name,
-          expires.slice(0, 10),
-          fingerprint,
-          issuer ?? "untrusted",
-          hosts.join(","),
-        ]),
-      );
-  process.stdout.write(`${lines.join("\n")}\n`);
-  return exitCodes.done;
+export const runCa: Run = listing((directory, days) => directory.createAuthority(days));
+export const runNode: Run = listing((directory, days, names) => directory.issue(names.map(parseNode), days));
+export const runClient: Run = listing((directory, days, names) =>
+  directory.issue(names.map(parseClient), days),
+);
+export const runRenew: Run = listing((directory, days) => directory.renew(days));
+export const runRotateCa: Run = listing((directory, days) => directory.rotateAuthority(days));
+export const runRetireCa: Run = listing((directory) => directory.retireAuthorities());
+export const runList: Run = listing(() => {});
+
+function listing(
+  change: (directory: CertificateDirectory, days: number | undefined, names: readonly string[]) => unknown,
+): Run {
+  return async (names, given) => {
+    const directory = new CertificateDirectory(textOption(given, "certs-dir") ?? "certs");
+    await change(directory, integerOption(given, "days", { from: 1, to: 36_500 }), names);
+    const certificates = directory.list();
+    const rows = certificates.map(({ file, name, expires, fingerprint, issuer, hosts }) => [
+      file,
+      name,
+      expires.slice(0, 10),
+      fingerprint,
+      issuer ?? "untrusted",
+      hosts.join(","),
+    ]);
+    print(
+      given,
+      certificates,
+      textTable(["FILE", "NAME", "EXPIRES", "FINGERPRINT", "ISSUER", "HOSTS"], rows),
+    );
+  };
 }
 
 function parseNode(text: string): Subject {

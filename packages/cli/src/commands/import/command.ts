@@ -9,11 +9,10 @@ import {
   privateKeyOf,
   readAddress,
 } from "@quorate/transport/internal";
-import { exitCodes, UsageError } from "../../errors.ts";
+import { UsageError } from "../../errors.ts";
 import { Interruption } from "../../lease/interruption.ts";
-import type { OptionName } from "../../optionTable.ts";
+import type { OptionName, ParsedOptions } from "../../optionTable.ts";
 import { minRevisionOption, textOption } from "../../optionValues.ts";
-import type { ParsedOptions } from "../../program.ts";
 import { progressPrinter } from "../../progress.ts";
 import { connectionOptions, withFencedCluster } from "../connection.ts";
 import { keyAsJson } from "../kv.ts";
@@ -23,7 +22,7 @@ import { EtcdSource, type SourceOptions } from "./source.ts";
 
 const maxPrintedKeys = 20;
 
-export async function runImport([, endpoint = ""]: readonly string[], given: ParsedOptions): Promise<number> {
+export async function runImport([endpoint = ""]: readonly string[], given: ParsedOptions): Promise<void> {
   const connection = connectionOptions({ timeout: "30s", ...given });
   const options = {
     overwrite: given.overwrite === true,
@@ -44,7 +43,6 @@ export async function runImport([, endpoint = ""]: readonly string[], given: Par
   );
   process.stdout.write(`${given.json ? reportAsJson(result) : reportLines(result).join("\n")}\n`);
   if (result.refusal) throw result.refusal;
-  return exitCodes.done;
 }
 
 function fileOption(given: ParsedOptions, name: OptionName): Buffer | null {

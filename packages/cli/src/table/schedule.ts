@@ -1,5 +1,6 @@
-/** The definition of `quorate schedule` in the table of commands. */
-import { type CommandSpec, connection, inheritedCredential, writing } from "./commandSpec.ts";
+import { type CommandSpec, connection, inheritedCredential, lazily, writing } from "../commandSpec.ts";
+
+const schedule = lazily(() => import("../commands/schedule.ts"));
 
 const noSchedule = { 5: "the schedule does not exist" };
 const noRun = { 5: "the schedule or the run does not exist" };
@@ -16,6 +17,7 @@ export const scheduleCommand: CommandSpec = {
     {
       usage: "run <NAME> <CRON> <CMD...>",
       about: "Run a command on one replica at each occurrence",
+      run: schedule("runReplica"),
       options: [
         "time-zone",
         "missed",
@@ -37,12 +39,14 @@ export const scheduleCommand: CommandSpec = {
     {
       usage: "list [PREFIX]",
       about: "List schedules",
+      run: schedule("runList"),
       options: ["limit", ...connection],
       example: "--json",
     },
     {
       usage: "show <NAME>",
       about: "Show a schedule and its latest results",
+      run: schedule("runShow"),
       exitCodes: noSchedule,
       options: ["limit", ...connection],
       example: "backup",
@@ -51,6 +55,7 @@ export const scheduleCommand: CommandSpec = {
     {
       usage: "trigger <NAME>",
       about: "Request an extra run or a past occurrence, and print its ID",
+      run: schedule("runTrigger"),
       exitCodes: noSchedule,
       options: ["at", "wait", "force", ...writing],
       example: "backup --wait 10m\nbackup --at 2030-01-31T03:00Z",
@@ -60,6 +65,7 @@ export const scheduleCommand: CommandSpec = {
     {
       usage: "retry <NAME> <RUN>",
       about: "Continue a failed, cancelled or missed run under its ID",
+      run: schedule("runRetry"),
       exitCodes: noRun,
       options: ["wait", "force", ...writing],
       example: "backup backup@2030-01-31T03:00:00.000Z",
@@ -68,6 +74,7 @@ export const scheduleCommand: CommandSpec = {
     {
       usage: "cancel <NAME> <RUN>",
       about: "Cancel an active or requested run",
+      run: schedule("runCancel"),
       exitCodes: noRun,
       options: writing,
       example: "backup backup@manual-42",
@@ -75,6 +82,7 @@ export const scheduleCommand: CommandSpec = {
     {
       usage: "pause <NAME>",
       about: "Skip all occurrences until the schedule is resumed",
+      run: schedule("runPause"),
       exitCodes: noSchedule,
       options: writing,
       example: "backup",
@@ -82,6 +90,7 @@ export const scheduleCommand: CommandSpec = {
     {
       usage: "resume <NAME>",
       about: "Resume a paused schedule",
+      run: schedule("runResume"),
       exitCodes: noSchedule,
       options: writing,
       example: "backup",
@@ -89,6 +98,7 @@ export const scheduleCommand: CommandSpec = {
     {
       usage: "rewind [NAME]",
       about: "Continue from the present after a clock was ahead",
+      run: schedule("runRewind"),
       exitCodes: noSchedule,
       options: ["all", ...writing],
       optionDescriptions: { all: "rewind every schedule that is ahead, and print their number" },
@@ -98,6 +108,7 @@ export const scheduleCommand: CommandSpec = {
     {
       usage: "remove <NAME>",
       about: "Delete a schedule, and stop its replicas",
+      run: schedule("runRemove"),
       exitCodes: noSchedule,
       options: writing,
       example: "backup",
