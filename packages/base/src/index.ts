@@ -18,4 +18,5 @@ export * from "./scheduler.ts";
 export * from "./system.ts";
 export * from "./taskSet.ts";
 export * from "./text.ts";
+export * from "./timer.ts";
 export * from "./waiting.ts";

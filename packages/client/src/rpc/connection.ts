@@ -14,6 +14,7 @@ import {
   type CloseCode,
   InFlightMap,
   type Network,
+  Timer,
 } from "@quorate/base";
 import {
   type Announcement,
@@ -145,11 +146,12 @@ export class Connection {
   #nextId = 1;
   #closeReason: string | undefined;
   #announcementListener: ((before: Announcement) => void) | undefined;
-  #cancelIdleTimer: Cancel | undefined;
+  readonly #idleTimer: Timer;
 
   constructor(clock: Clock, endpoint: string, channel: Channel, limits: ConnectionLimits, dialMs = 0) {
     this.endpoint = endpoint;
     this.#clock = clock;
+    this.#idleTimer = new Timer(clock);
     this.#channel = channel;
     this.#limits = limits;
     this.silence = new SilenceDetector(
@@ -268,7 +270,7 @@ export class Connection {
         cancelEnd?.();
         resolve(attempt);
       };
-      if (this.#due === 0) this.#disarmIdleTimer();
+      if (this.#due === 0) this.#idleTimer.clear();
       this.#pending.set(id, { finish });
       this.#due += due;
       this.#outgoing.push({ id, timeoutMs: context.remainingMs, body });
@@ -347,21 +349,16 @@ export class Connection {
 
   /** Keeps one timer running while requests or streams are open. */
   #armIdleTimer(): void {
-    if (this.#cancelIdleTimer !== undefined || this.requestsInFlight === 0) return;
-    this.#cancelIdleTimer = this.#clock.after(Math.max(1, this.silence.remainingMs), () => {
+    if (this.#idleTimer.isSet || this.requestsInFlight === 0) return;
+    this.#idleTimer.setOnce(Math.max(1, this.silence.remainingMs), () => {
       // Data may have arrived while this process was stalled. Defer the check until the event loop's poll phase has
       // read that data.
       this.#clock.defer(() => this.#checkIdle());
     });
   }
 
-  #disarmIdleTimer(): void {
-    this.#cancelIdleTimer?.();
-    this.#cancelIdleTimer = undefined;
-  }
-
   #checkIdle(): void {
-    this.#disarmIdleTimer();
+    this.#idleTimer.clear();
     if (this.#closeReason !== undefined || this.requestsInFlight === 0) return;
     const verdict = this.silence.check();
     this.hasTimedOut = verdict.kind === "dead";
@@ -377,7 +374,7 @@ export class Connection {
   #end(reason: string): void {
     if (this.#closeReason !== undefined) return;
     this.#closeReason = reason;
-    this.#disarmIdleTimer();
+    this.#idleTimer.clear();
     const unsent = new Set(this.#outgoing.map((request) => request.id));
     this.#outgoing = [];
     this.#outgoingBytes = 0;

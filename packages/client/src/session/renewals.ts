@@ -6,7 +6,7 @@
  * must be written to the Raft log. That session then renews individually.
  */
 
-import { type Cancel, type Clock, type Logger, partitionPoint, QuorateError, TaskSet } from "@quorate/base";
+import { type Clock, type Logger, partitionPoint, QuorateError, TaskSet, Timer } from "@quorate/base";
 import { type LeaseSet, maxRenewalsPerRequest } from "@quorate/protocol";
 import { CallContext } from "../rpc/context.ts";
 import { type CallPolicy, type Retrier, unexpectedResponse } from "../rpc/retry.ts";
@@ -48,11 +48,12 @@ export class Renewals {
   /** The keys of `#dueAt`, in descending order. */
   readonly #instants: number[] = [];
   readonly #inFlight: TaskSet = new TaskSet();
-  #cancel: Cancel | undefined;
+  readonly #timer: Timer;
   #armedMs: number = Infinity;
 
   constructor(ports: RenewalPorts) {
     this.#ports = ports;
+    this.#timer = new Timer(ports.clock);
   }
 
   /** Schedules the session's next renewal. */
@@ -96,16 +97,12 @@ export class Renewals {
   #arm(): void {
     const nextMs = this.#instants.at(-1) ?? Infinity;
     if (nextMs === this.#armedMs) return;
-    this.#cancel?.();
-    this.#cancel = undefined;
     this.#armedMs = nextMs;
-    if (nextMs === Infinity) return;
-    const { clock } = this.#ports;
-    this.#cancel = clock.after(Math.max(0, nextMs - clock.nowMs()), () => this.#run());
+    if (nextMs === Infinity) this.#timer.clear();
+    else this.#timer.set(Math.max(0, nextMs - this.#ports.clock.nowMs()), () => this.#run());
   }
 
   #run(): void {
-    this.#cancel = undefined;
     this.#armedMs = Infinity;
     const nowMs = this.#ports.clock.nowMs();
     const due: Renewable[] = [];

@@ -1,5 +1,5 @@
 /** Authenticates each call and passes it to the service that implements the method. */
-import type { Caller, Cancel } from "@quorate/base";
+import { type Caller, type Cancel, Timer } from "@quorate/base";
 import type { Backend, Guard } from "../backend.ts";
 import { codes, EtcdError, etcdError } from "../errors.ts";
 import { isStream, type Method, type RequestOf, type ResponseOf, type StreamMethod } from "../wire/schema.ts";
@@ -63,13 +63,14 @@ export class Services {
   readonly #refusals = new WeakMap<object, { readonly firstMs: number; readonly lastMs: number }>();
   #unverifiedWaits = 0;
   /** Set from the loss of the leader until the next one is known. */
-  #cancelLeaderWait: Cancel | undefined;
+  readonly #leaderWait: Timer;
   /** True if that has taken too long. */
   #isLeaderless = false;
   #isClosed = false;
 
   constructor(backend: Backend) {
     this.backend = backend;
+    this.#leaderWait = new Timer(backend.clock);
     this.#shared = {
       identity: new Identity(backend),
       largeReads: new LargeReads(backend),
@@ -138,7 +139,7 @@ export class Services {
   close(): void {
     this.#isClosed = true;
     this.#stopObserving();
-    this.#cancelLeaderWait?.();
+    this.#leaderWait.stop();
     for (const [call, method] of this.#calls) call.end(etcdError(isStream(method) ? "stopped" : "timedOut"));
   }
 
@@ -184,13 +185,12 @@ export class Services {
   }
 
   #leaderChanged(hasLeader: boolean): void {
-    const { clock, node, electionTimeoutMaxMs } = this.backend;
+    const { node, electionTimeoutMaxMs } = this.backend;
     if (hasLeader) {
-      this.#cancelLeaderWait?.();
-      this.#cancelLeaderWait = undefined;
+      this.#leaderWait.clear();
       this.#isLeaderless = false;
     } else if (node.hasCaughtUp) {
-      this.#cancelLeaderWait ??= clock.after(leaderlessTimeouts * electionTimeoutMaxMs, () => {
+      this.#leaderWait.setOnce(leaderlessTimeouts * electionTimeoutMaxMs, () => {
         this.#isLeaderless = true;
         for (const [call, method] of this.#calls) {
           if (call.requiresLeader && isStream(method)) call.end(etcdError("noLeader"));

@@ -3,7 +3,7 @@
  * history, and is canceled if that history has been compacted.
  */
 
-import { type Cancel, type Steps, scheduled } from "@quorate/base";
+import { AbortScope, type Steps, scheduled, Timer } from "@quorate/base";
 import { idKey, mayRead, type ResponseBody, type WatchedChange } from "@quorate/protocol";
 import type { BackendWatch } from "../backend.ts";
 import { etcdError } from "../errors.ts";
@@ -47,13 +47,17 @@ export class WatchStream implements Handler<"Watch"> {
   /** For each unanswered progress request, the store's revision when the request arrived. */
   readonly #progressDue: number[] = [];
   #isResuming = false;
-  #cancelRetry: Cancel | undefined;
-  #cancelNotify: Cancel | undefined;
-  #cancelResume: Cancel | undefined;
+  readonly #scope: AbortScope = new AbortScope();
+  readonly #retryTimer: Timer;
+  readonly #notifyTimer: Timer;
+  readonly #resumeTimer: Timer;
 
   constructor(context: Context, call: Call<"Watch">) {
     this.#context = context;
     this.#call = call;
+    this.#retryTimer = new Timer(context.backend.clock, this.#scope);
+    this.#notifyTimer = new Timer(context.backend.clock, this.#scope);
+    this.#resumeTimer = new Timer(context.backend.clock, this.#scope);
   }
 
   async handle({ create_request, cancel_request, progress_request }: Decoded<"WatchRequest">): Promise<void> {
@@ -75,9 +79,7 @@ export class WatchStream implements Handler<"Watch"> {
   }
 
   close(): void {
-    this.#cancelRetry?.();
-    this.#cancelNotify?.();
-    this.#cancelResume?.();
+    this.#scope.abort();
     this.#context.backend.node.scheduler.queue("node").run(this.#removeEach());
   }
 
@@ -166,8 +168,7 @@ export class WatchStream implements Handler<"Watch"> {
     const { backend, guard } = this.#context;
     if (this.#call.isEnded || !this.#call.awaitRoom()) return false;
     if (backend.unsent.hasRoom(0, bytes, guard.account)) return true;
-    this.#cancelResume?.();
-    this.#cancelResume = backend.clock.after(memoryRetryMs, () => this.resume());
+    this.#resumeTimer.set(memoryRetryMs, () => this.resume());
     return false;
   }
 
@@ -234,7 +235,7 @@ export class WatchStream implements Handler<"Watch"> {
    */
   #answerProgress(retryMs: number): void {
     if (this.#call.isEnded) return;
-    const { watches, clock } = this.#context.backend;
+    const { watches } = this.#context.backend;
     const revision = watches.deliveredRevision(this.#context.guard.account);
     if ([...this.#watches.values()].every((watch) => this.#isAt(watch, revision))) {
       for (; (this.#progressDue[0] ?? Infinity) <= revision; this.#progressDue.shift()) {
@@ -244,17 +245,14 @@ export class WatchStream implements Handler<"Watch"> {
     if (this.#progressDue.length === 0) return;
     // Increase the delay with each retry, because a watch that starts at a future revision can postpone the response
     // indefinitely.
-    this.#cancelRetry?.();
-    this.#cancelRetry = clock.after(retryMs, () =>
+    this.#retryTimer.set(retryMs, () =>
       this.#call.queue.add(() => this.#answerProgress(Math.min(1.5 * retryMs, notifyIntervalMs))),
     );
   }
 
   #armNotify(): void {
     if (this.#call.isEnded) return;
-    this.#cancelNotify ??= this.#context.backend.clock.after(notifyIntervalMs, () =>
-      this.#call.queue.run(this.#notifyIdle()),
-    );
+    this.#notifyTimer.setOnce(notifyIntervalMs, () => this.#call.queue.run(this.#notifyIdle()));
   }
 
   *#notifyIdle(): Steps {
@@ -266,7 +264,7 @@ export class WatchStream implements Handler<"Watch"> {
       watch.isIdle = true;
       yield;
     }
-    this.#cancelNotify = undefined;
+    this.#notifyTimer.clear();
     this.#armNotify();
   }
 

@@ -1,6 +1,6 @@
 /** Measures how long a node waits for its event loop and for libuv's thread pool, which runs the node's disk writes. */
 import { randomFill } from "node:crypto";
-import { type Cancel, type Clock, type Notice, notices } from "@quorate/base";
+import { type Clock, type Notice, notices, Timer } from "@quorate/base";
 
 export type Resource = "eventLoop" | "threadPool";
 
@@ -47,8 +47,8 @@ export class DelayMonitor {
   /** When a timer last fired. */
   #firedMs = -Infinity;
   #isRunning = false;
-  #cancelTick: Cancel | undefined;
-  #cancelProbe: Cancel | undefined;
+  readonly #tickTimer: Timer;
+  readonly #probeTimer: Timer;
 
   constructor(clock: Clock, options: DelayOptions) {
     this.clock = {
@@ -62,6 +62,8 @@ export class DelayMonitor {
       },
     };
     this.#options = options;
+    this.#tickTimer = new Timer(this.clock);
+    this.#probeTimer = new Timer(this.clock);
   }
 
   start(): void {
@@ -73,8 +75,8 @@ export class DelayMonitor {
 
   stop(): void {
     this.#isRunning = false;
-    this.#cancelTick?.();
-    this.#cancelProbe?.();
+    this.#tickTimer.clear();
+    this.#probeTimer.clear();
   }
 
   /** Returns the longest recent delay. The result may underestimate the delay by the time between two timers. */
@@ -102,7 +104,7 @@ export class DelayMonitor {
 
   /** The warning must not depend on how often the node's own timers fire. */
   #tick(): void {
-    this.#cancelTick = this.clock.after(tickMs, () => this.#tick());
+    this.#tickTimer.set(tickMs, () => this.#tick());
   }
 
   #fired(dueMs: number, nowMs: number): void {
@@ -116,11 +118,11 @@ export class DelayMonitor {
   }
 
   #scheduleProbe(): void {
-    this.#cancelProbe = this.clock.after(probeIntervalMs, () => {
+    this.#probeTimer.set(probeIntervalMs, () => {
       const { probe = (done) => randomFill(new Uint8Array(1), done) } = this.#options;
       this.#awaitProbe(1);
       probe(() => {
-        this.#cancelProbe?.();
+        this.#probeTimer.clear();
         if (this.#isRunning) this.#scheduleProbe();
       });
     });
@@ -128,7 +130,7 @@ export class DelayMonitor {
 
   /** Counts ticks instead of elapsed time, so that a blocked event loop is not mistaken for a busy pool. */
   #awaitProbe(ticks: number): void {
-    this.#cancelProbe = this.clock.after(tickMs, () => {
+    this.#probeTimer.set(tickMs, () => {
       this.#record("threadPool", ticks * tickMs);
       this.#awaitProbe(ticks + 1);
     });

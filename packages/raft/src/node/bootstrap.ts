@@ -8,7 +8,7 @@
  * Messages may be lost, so they are repeated until a response arrives.
  */
 
-import { type Cancel, type Clock, QuorateError, type Random, randomHex, unreachable } from "@quorate/base";
+import { type Clock, QuorateError, type Random, randomHex, Timer, unreachable } from "@quorate/base";
 import { votersOnly } from "../core/quorum.ts";
 import {
   type Configuration,
@@ -52,11 +52,11 @@ export class Bootstrapper {
   readonly #uninitialized = new Map<NodeId, MemberId>();
   readonly #promised = new Map<NodeId, MemberId>();
   #isInitializing = false;
-  #cancelRepeat: Cancel | undefined;
-  #isStopped = false;
+  readonly #repeatTimer: Timer;
 
   constructor(ports: BootstrapPorts) {
     this.#ports = ports;
+    this.#repeatTimer = new Timer(ports.clock);
   }
 
   /** Called when this node becomes the coordinator. */
@@ -66,8 +66,7 @@ export class Bootstrapper {
   }
 
   stop(): void {
-    this.#isStopped = true;
-    this.#cancelRepeat?.();
+    this.#repeatTimer.stop();
   }
 
   connected(peer: MemberId, clusterId: string | undefined): void {
@@ -92,9 +91,8 @@ export class Bootstrapper {
 
   /** Repeats the messages until all connected peers are initialized. */
   #scheduleRetry(): void {
-    if (this.#cancelRepeat !== undefined || this.#isStopped || this.#uninitialized.size === 0) return;
-    this.#cancelRepeat = this.#ports.clock.after(repeatMs, () => {
-      this.#cancelRepeat = undefined;
+    if (this.#repeatTimer.isSet || this.#uninitialized.size === 0) return;
+    this.#repeatTimer.set(repeatMs, () => {
       this.#sendToAll();
       this.#scheduleRetry();
     });

@@ -9,7 +9,7 @@
  * The driver contains no Raft logic.
  */
 
-import { type Cancel, type Clock, Histogram, QuorateError, type Scheduler } from "@quorate/base";
+import { type Clock, Histogram, QuorateError, type Scheduler, Timer } from "@quorate/base";
 import {
   asIndex,
   type CoreOptions,
@@ -91,10 +91,8 @@ export class CoreDriver<Result> {
   #stopped = false;
   /** The last write of the log store, and the turn that first saw it. */
   #stored = { sequence: 0, atMs: -Infinity };
-  #cancelCheckpoint: Cancel | undefined;
-  #cancelTimer: Cancel | undefined;
-  /** When the current timer fires. Never later than the deadline. */
-  #timerAtMs = Infinity;
+  readonly #checkpointTimer: Timer;
+  readonly #timer: Timer;
   /** When the core needs its next tick. */
   #deadlineMs = Infinity;
   #resumedMs = -Infinity;
@@ -107,6 +105,8 @@ export class CoreDriver<Result> {
   /** The state machine must already be restored from `restored.snapshot`, unless it continues from the log. */
   constructor(options: CoreOptions, restored: RestoredState, ports: DriverPorts<Result>) {
     this.#ports = ports;
+    this.#checkpointTimer = new Timer(ports.clock);
+    this.#timer = new Timer(ports.clock);
     const { storedIndex } = ports.machine;
     const startIndex = continuesFromLog(storedIndex, restored.lastIncluded) ? storedIndex : undefined;
     const commitIndex = (startIndex ?? 0) <= restored.lastIndex ? startIndex : undefined;
@@ -253,8 +253,8 @@ export class CoreDriver<Result> {
   stop(): void {
     this.#stopped = true;
     this.#inbox = [];
-    this.#cancelTimer?.();
-    this.#cancelCheckpoint?.();
+    this.#timer.stop();
+    this.#checkpointTimer.stop();
     this.#applier.stop();
     this.#snapshots?.stop();
   }
@@ -362,7 +362,7 @@ export class CoreDriver<Result> {
 
   #persist(persist: Persist): void {
     const startMs = this.#ports.clock.nowMs();
-    this.#cancelCheckpoint ??= this.#ports.clock.after(checkpointDelayMs, () => this.#checkpoint());
+    this.#checkpointTimer.setOnce(checkpointDelayMs, () => this.#checkpoint());
     this.#ports.log.write(persist).then(
       () => {
         this.logWrites.record(this.#ports.clock.nowMs() - startMs);
@@ -374,7 +374,7 @@ export class CoreDriver<Result> {
   }
 
   #checkpoint(): void {
-    this.#cancelCheckpoint = undefined;
+    this.#checkpointTimer.clear();
     this.#ports.log.checkpoint().catch((error: unknown) => this.#fail(error));
   }
 
@@ -400,17 +400,7 @@ export class CoreDriver<Result> {
    */
   #armTimer(deadlineMs: number, nowMs: number): void {
     this.#deadlineMs = deadlineMs;
-    if (this.#cancelTimer !== undefined) {
-      if (this.#timerAtMs <= deadlineMs) return;
-      this.#cancelTimer();
-    }
-    this.#startTimer(nowMs);
-  }
-
-  #startTimer(nowMs: number): void {
-    this.#timerAtMs = this.#deadlineMs;
-    const delayMs = Math.max(0, Math.ceil(this.#deadlineMs - nowMs));
-    this.#cancelTimer = this.#ports.clock.after(delayMs, () => this.#timerDue());
+    this.#timer.setBy(deadlineMs, Math.max(0, Math.ceil(deadlineMs - nowMs)), () => this.#timerDue());
   }
 
   /**
@@ -418,9 +408,8 @@ export class CoreDriver<Result> {
    * a pause before the timer and a pause after it could add up to an election timeout.
    */
   #timerDue(): void {
-    this.#cancelTimer = undefined;
     const nowMs = this.#ports.clock.nowMs();
-    if (nowMs < this.#deadlineMs) this.#startTimer(nowMs);
+    if (nowMs < this.#deadlineMs) this.#armTimer(this.#deadlineMs, nowMs);
     else if (tickNeedsInput(this.state, nowMs)) this.#scheduleTurn();
     else this.#turn();
   }

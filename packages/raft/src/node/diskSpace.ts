@@ -16,8 +16,7 @@
  * stopped does not restrict the cluster.
  */
 
-import type { Cancel, Clock, Logger } from "@quorate/base";
-import { QuorateError } from "@quorate/base";
+import { type Clock, type Logger, QuorateError, Timer } from "@quorate/base";
 import { configurationOf, isVoter, type MemberId, membersOf, type RaftState } from "../core/index.ts";
 import type {
   DiskLevel,
@@ -62,10 +61,11 @@ export class DiskMonitor {
   #isStopped = false;
   #reportedAtMs = -Infinity;
   #stateMeasuredAtMs = -Infinity;
-  #cancelTimer: Cancel | undefined;
+  readonly #timer: Timer;
 
   constructor(ports: DiskPorts) {
     this.#ports = ports;
+    this.#timer = new Timer(ports.clock);
   }
 
   /** Undefined if the free space is unknown. */
@@ -156,12 +156,12 @@ export class DiskMonitor {
 
   stop(): void {
     this.#isStopped = true;
-    this.#cancelTimer?.();
+    this.#timer.stop();
   }
 
   async #measure(measure: () => Promise<DiskSpace>): Promise<void> {
-    const { clock, logger } = this.#ports;
-    this.#cancelTimer?.();
+    const { logger } = this.#ports;
+    this.#timer.clear();
     this.#isMeasuring = true;
     this.#writtenBytes = 0;
     try {
@@ -178,7 +178,7 @@ export class DiskMonitor {
     }
     this.#isMeasuring = false;
     if (this.#isStale) this.refresh();
-    else if (!this.#isStopped) this.#cancelTimer = clock.after(intervalMs, () => this.refresh());
+    else this.#timer.set(intervalMs, () => this.refresh());
   }
 
   #measured({ freeBytes, sizeBytes, partialBytes, fallbackBytes }: DiskSpace): void {

@@ -11,7 +11,7 @@
  * value of the other.
  */
 
-import { type Cancel, type Clock, isSameLineage, QuorateError } from "@quorate/base";
+import { type Clock, isSameLineage, QuorateError, Timer } from "@quorate/base";
 import {
   type ConfigurationAt,
   type MemberId,
@@ -45,10 +45,11 @@ export class DuplicateGuard {
   #isStopped = false;
   #hasClient = false;
   #stopReason: string | undefined;
-  #cancelTimer: Cancel | undefined;
+  readonly #timer: Timer;
 
   constructor(ports: GuardPorts) {
     this.#ports = ports;
+    this.#timer = new Timer(ports.clock);
   }
 
   /** A survivor of a cluster that has lost its majority has no precedence, so it cannot stop the rebuilt cluster. */
@@ -90,10 +91,10 @@ export class DuplicateGuard {
 
   /** The node may have become the only member. */
   membershipChanged(): void {
-    if (this.#cancelTimer !== undefined || !this.#mustChallenge) return;
-    this.#cancelTimer = this.#ports.clock.after(intervalMs, () =>
+    if (this.#timer.isSet || !this.#mustChallenge) return;
+    this.#timer.setOnce(intervalMs, () =>
       this.challengeAll(() => {
-        this.#cancelTimer = undefined;
+        this.#timer.clear();
         this.membershipChanged();
       }),
     );
@@ -119,7 +120,7 @@ export class DuplicateGuard {
 
   stop(): void {
     this.#isStopped = true;
-    this.#cancelTimer?.();
+    this.#timer.stop();
   }
 
   /**

@@ -8,7 +8,7 @@
  * A node that would bootstrap alone greets its own address instead, to learn when other nodes can reach it.
  */
 
-import type { Cancel, Clock } from "@quorate/base";
+import { type Clock, Timer } from "@quorate/base";
 import type { MemberId } from "../core/types.ts";
 import type { PeerTarget, Transport } from "../ports/index.ts";
 
@@ -30,15 +30,16 @@ export class Greeter {
   readonly #ports: GreeterPorts;
   /** The peers that have sent a message since the last round. */
   readonly #heard = new Set<MemberId>();
-  #cancel: Cancel | undefined;
+  readonly #timer: Timer;
 
   constructor(ports: GreeterPorts) {
     this.#ports = ports;
+    this.#timer = new Timer(ports.clock);
   }
 
   start(): void {
-    const { clock, intervalMs, targets, transport } = this.#ports;
-    this.#cancel = clock.after(intervalMs, () => this.start());
+    const { intervalMs, targets, transport } = this.#ports;
+    this.#timer.set(intervalMs, () => this.start());
     for (const target of targets()) {
       if (!target.members?.some((member) => this.#heard.has(member))) void transport.greet(target);
     }
@@ -46,10 +47,10 @@ export class Greeter {
   }
 
   heardFrom(peer: MemberId): void {
-    if (this.#cancel !== undefined) this.#heard.add(peer);
+    if (this.#timer.isSet) this.#heard.add(peer);
   }
 
   stop(): void {
-    this.#cancel?.();
+    this.#timer.stop();
   }
 }

@@ -4,7 +4,7 @@
  * timeout.
  */
 
-import { type Cancel, type Clock, invalidArgument, QuorateError } from "@quorate/base";
+import { type Clock, invalidArgument, QuorateError, Timer } from "@quorate/base";
 import { configurationOf, isVoter, type MemberId, nodeIdOf, type RaftState } from "../core/index.ts";
 import type { FeatureVersions } from "../ports/index.ts";
 import type { CoreDriver } from "./coreDriver.ts";
@@ -212,11 +212,12 @@ export class PriorityTransfer {
   #handedOverMs = -Infinity;
   /** The target of the last transfer. The back-off resets when that node is no longer a voter. */
   #lastTarget: MemberId | undefined;
-  #cancelWait: Cancel | undefined;
+  readonly #wait: Timer;
   #isWaitUrgent = false;
 
   constructor(ports: PriorityPorts) {
     this.#ports = ports;
+    this.#wait = new Timer(ports.clock);
   }
 
   /**
@@ -233,20 +234,16 @@ export class PriorityTransfer {
     if (best === undefined) return;
     const isUrgent = best.fitter > 0;
     if (isUrgent !== this.#isWaitUrgent) this.stop();
-    if (this.#cancelWait !== undefined) return;
+    if (this.#wait.isSet) return;
     this.#isWaitUrgent = isUrgent;
     const { clock } = this.#ports;
     if (clock.nowMs() - this.#handedOverMs >= backoffResetMs) this.#waitMs = firstWaitMs;
     const urgentMs = Math.min(this.#waitMs * urgentWaitFraction, longestUrgentWaitMs);
-    this.#cancelWait = clock.after(isUrgent ? urgentMs : this.#waitMs, () => {
-      this.#cancelWait = undefined;
-      void this.#tryTransfer();
-    });
+    this.#wait.set(isUrgent ? urgentMs : this.#waitMs, () => void this.#tryTransfer());
   }
 
   stop(): void {
-    this.#cancelWait?.();
-    this.#cancelWait = undefined;
+    this.#wait.clear();
   }
 
   #resetObsoleteBackoff(): void {

@@ -1,4 +1,4 @@
-import { type AbortScope, type Cancel, onAbort } from "@quorate/base";
+import { type AbortScope, type Cancel, onAbort, Timer } from "@quorate/base";
 import type { LeaseCheck } from "../../api/lease.ts";
 import type { DelayOptions, NackOptions, QueueMessage } from "../../api/queue.ts";
 import type { RequestOptions } from "../../api/types.ts";
@@ -40,7 +40,7 @@ export class HeldMessage<Body> implements QueueMessage<Body> {
   #scope: AbortScope | undefined;
   #unlink: Cancel | undefined;
   #visibilityMs: number;
-  #cancelTimer: Cancel | undefined;
+  readonly #timer: Timer;
 
   constructor(queue: QueueContext, message: Delivery<Body>) {
     this.id = message.id;
@@ -50,6 +50,7 @@ export class HeldMessage<Body> implements QueueMessage<Body> {
     this.attempt = message.attempt;
     this.term = message.term;
     this.#queue = queue;
+    this.#timer = new Timer(queue.clock);
     this.#message = message;
     this.#visibilityMs = queue.visibilityTimeoutMs;
   }
@@ -62,7 +63,7 @@ export class HeldMessage<Body> implements QueueMessage<Body> {
   /** Stops the automatic extension. */
   abandon(): void {
     this.ending ??= Promise.resolve();
-    this.#cancelTimer?.();
+    this.#timer.clear();
   }
 
   get signal(): AbortSignal {
@@ -90,7 +91,7 @@ export class HeldMessage<Body> implements QueueMessage<Body> {
 
   async #extend(ms: number, options?: RequestOptions): Promise<void> {
     // An automatic extension must not replace this one.
-    this.#cancelTimer?.();
+    this.#timer.clear();
     try {
       await this.#message.extend(ms, options);
       this.#visibilityMs = ms;
@@ -144,7 +145,7 @@ export class HeldMessage<Body> implements QueueMessage<Body> {
     this.refusal = this.#message.remainingMs() > 0 ? result : undefined;
     if (this.refusal !== undefined) this.#watch();
     else {
-      this.#cancelTimer?.();
+      this.#timer.clear();
       this.ending = result;
     }
     return result;
@@ -155,7 +156,7 @@ export class HeldMessage<Body> implements QueueMessage<Body> {
     if (this.#unlink !== undefined || this.ending !== undefined) return;
     const { signal } = this.#message;
     const lose = (): void => {
-      this.#cancelTimer?.();
+      this.#timer.clear();
       this.loss = signal.reason;
       this.#scope?.abort(signal.reason);
     };
@@ -164,13 +165,13 @@ export class HeldMessage<Body> implements QueueMessage<Body> {
   }
 
   #scheduleExtension(): void {
-    const { clock, logger, name } = this.#queue;
-    this.#cancelTimer?.();
+    const { logger, name } = this.#queue;
+    this.#timer.clear();
     if (this.ending !== undefined || this.loss !== undefined) return;
     const { untilInnocentMs } = this.#message;
     const limitMs = untilInnocentMs > 0 ? Math.min(untilInnocentMs, maxExtensionGapMs) : maxExtensionGapMs;
     const gapMs = Math.ceil(Math.min(limitMs, this.#message.remainingMs() / 3));
-    this.#cancelTimer = clock.after(gapMs, () => {
+    this.#timer.set(gapMs, () => {
       this.#watch();
       // A failed extension is repeated. If none succeeds in time, the worker reports the loss.
       this.#extend(this.#visibilityMs).catch((error: unknown) => {

@@ -1,6 +1,6 @@
 /** Reports a handler that has no time limit and may hang. */
 
-import { type Cancel, QuorateError } from "@quorate/base";
+import { QuorateError, Timer } from "@quorate/base";
 import { type SlowDelivery, slowDeliveryKey, slowHandlerMs } from "@quorate/protocol";
 import type { SupervisedTask } from "../../supervision/task.ts";
 import type { QueueContext } from "./context.ts";
@@ -14,17 +14,17 @@ export class SlowHandlers {
   readonly #task: Pick<SupervisedTask, "setWarning" | "clearProblem">;
   /** Oldest first. */
   readonly #running: Set<Delivery<unknown>> = new Set();
-  #cancelTimer: Cancel | undefined;
+  readonly #timer: Timer;
 
   constructor(queue: QueueContext, task: Pick<SupervisedTask, "setWarning" | "clearProblem" | "ended">) {
     this.#queue = queue;
     this.#task = task;
-    task.ended.onEnd(() => this.#cancelTimer?.());
+    this.#timer = new Timer(queue.clock, task.ended);
   }
 
   started(message: Delivery<unknown>): void {
     this.#running.add(message);
-    if (this.#cancelTimer === undefined) this.#check();
+    if (!this.#timer.isSet) this.#check();
   }
 
   ended(message: Delivery<unknown>): void {
@@ -34,10 +34,9 @@ export class SlowHandlers {
 
   #check(): void {
     const [oldest] = this.#running;
-    this.#cancelTimer = undefined;
     if (oldest === undefined) return;
     const leftMs = Math.ceil(slowHandlerMs - oldest.ageMs);
-    this.#cancelTimer = this.#queue.clock.after(leftMs > 0 ? leftMs : repeatMs, () => this.#check());
+    this.#timer.set(leftMs > 0 ? leftMs : repeatMs, () => this.#check());
     if (leftMs <= 0) this.#report(oldest);
   }
 

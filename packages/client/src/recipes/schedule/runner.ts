@@ -1,5 +1,5 @@
 /** Decides which occurrences and requests start a run, for as long as this process holds the schedule's lease. */
-import { AbortScope, type Cancel, errorCode, onAbort, QuorateError, Wakeup } from "@quorate/base";
+import { AbortScope, errorCode, onAbort, QuorateError, Timer, Wakeup } from "@quorate/base";
 import {
   cancelKey,
   cancelledTrigger,
@@ -102,12 +102,13 @@ class Runner {
   readonly #startRevision: number;
   /** The runs that have kept another run from starting. */
   #blocking = "";
-  #cancelWarning: Cancel | undefined;
+  readonly #warningTimer: Timer;
 
   constructor(context: RunnerContext, requests: Requests) {
     this.#requests = requests;
     this.#startRevision = requests.revision;
     this.#context = context;
+    this.#warningTimer = new Timer(context.ports.clock);
     this.#runs = new Runs(context);
   }
 
@@ -173,11 +174,11 @@ class Runner {
   }
 
   #adoptExpression(): Promise<void> {
-    const { ports, plan, writer } = this.#context;
+    const { plan, writer } = this.#context;
     const { expression } = this.#requests;
-    this.#cancelWarning?.();
+    this.#warningTimer.clear();
     if (!isSameExpression(expression, plan)) {
-      this.#cancelWarning = ports.clock.after(warnOfChangeAfterMs, () => this.#warnOfChange(expression));
+      this.#warningTimer.set(warnOfChangeAfterMs, () => this.#warnOfChange(expression));
     }
     return writer.adoptExpression(expression, this.#isPaused);
   }

@@ -1,7 +1,6 @@
 /** Writes administrative actions and denials to the node's log, as records with an `audit` field. */
 
-import type { Caller, Cancel, Clock, Logger } from "@quorate/base";
-import { isBytes } from "@quorate/base";
+import { type Caller, type Clock, isBytes, type Logger, Timer } from "@quorate/base";
 import {
   type Command,
   commandSpecs,
@@ -41,16 +40,15 @@ const unaudited: ReadonlySet<string> = new Set(["listAccess", "snapshotPart"]);
 export class AuditLog {
   /** The number of denials since the node started, including those that were not logged. */
   denials = 0;
-  readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #countBySource: Map<string, number> = new Map();
   #logged = 0;
   #omitted = 0;
-  #cancelWindow: Cancel | undefined;
+  readonly #window: Timer;
 
   constructor(clock: Clock, logger: Logger) {
-    this.#clock = clock;
     this.#logger = logger;
+    this.#window = new Timer(clock);
   }
 
   denied(actor: Actor, action: string, reason: string): void {
@@ -60,7 +58,7 @@ export class AuditLog {
 
   #admits(source: string): boolean {
     const count = this.#countBySource.get(source) ?? 0;
-    this.#cancelWindow ??= this.#clock.after(windowMs, () => this.flush());
+    this.#window.setOnce(windowMs, () => this.flush());
     if (count >= maxRecordsPerSource || (count > 0 && this.#logged >= maxRecords)) {
       this.#omitted += 1;
       return false;
@@ -132,8 +130,7 @@ export class AuditLog {
     if (this.#omitted > 0) {
       this.#logger.warn({ audit: "omitted", count: this.#omitted }, "Too many requests to log each one.");
     }
-    this.#cancelWindow?.();
-    this.#cancelWindow = undefined;
+    this.#window.clear();
     this.#countBySource.clear();
     this.#logged = 0;
     this.#omitted = 0;

@@ -5,7 +5,7 @@
  * client sends faster than the node decodes, TCP flow control slows the client down.
  */
 
-import type { Cancel, Clock, CloseCode, Undecoded, WorkQueue } from "@quorate/base";
+import { type Clock, type CloseCode, Timer, type Undecoded, type WorkQueue } from "@quorate/base";
 import type { Request } from "@quorate/protocol";
 import { requestsIn } from "@quorate/transport/links";
 import type { Account } from "../access/accounts.ts";
@@ -40,11 +40,12 @@ export class RequestReader {
   #partialBytes = 0;
   #countedBytes = 0;
   #holdsSlot = false;
-  #cancelTimeout: Cancel | undefined;
+  readonly #timer: Timer;
   #isClosed = false;
 
   constructor(ports: ReaderPorts) {
     this.#ports = ports;
+    this.#timer = new Timer(ports.clock);
   }
 
   /** See `ChannelHandlers.readable`. */
@@ -109,15 +110,15 @@ export class RequestReader {
   /** The node does not read a connection that waits for its turn, so it cannot answer the client's probes. */
   #sendReceipts(): void {
     this.#ports.sendReceipt();
-    this.#cancelTimeout = this.#ports.clock.after(receiptIntervalMs, () => this.#sendReceipts());
+    this.#timer.set(receiptIntervalMs, () => this.#sendReceipts());
   }
 
   #startTimeout(): void {
-    this.#cancelTimeout?.();
+    this.#timer.clear();
     if (!this.#holdsSlot) return;
-    const { clock, account, close } = this.#ports;
+    const { account, close } = this.#ports;
     const expectedBytes = this.#partialBytes + minProgressBytes;
-    this.#cancelTimeout = clock.after(largeFrameTimeoutMs, () => {
+    this.#timer.set(largeFrameTimeoutMs, () => {
       // If input is waiting to be read, this node caused the delay, not the client.
       if (account.largeFrames.hasWaiters && !this.#isReadDue && this.#partialBytes < expectedBytes) {
         close("TIMED_OUT", `a large frame made too little progress in ${largeFrameTimeoutMs} ms`);
@@ -130,7 +131,7 @@ export class RequestReader {
   #releaseSlot(): void {
     if (!this.#holdsSlot) return;
     this.#holdsSlot = false;
-    this.#cancelTimeout?.();
+    this.#timer.clear();
     // Queue the release, so that it runs after the slot is granted and after the frame is decoded.
     this.#ports.queue.add(() => this.#ports.account.largeFrames.release(1));
   }

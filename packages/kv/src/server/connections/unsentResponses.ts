@@ -9,7 +9,7 @@
  * The first and third rules also apply to each user's share. What a user has above its share delays no other user, and
  * is the first to be discarded.
  */
-import type { Cancel, Clock } from "@quorate/base";
+import { type Clock, Timer } from "@quorate/base";
 import { type Account, largestHolder } from "../access/accounts.ts";
 import type { ServerLimits } from "../limits.ts";
 
@@ -38,12 +38,12 @@ export class UnsentResponses {
   readonly #limits: ServerLimits;
   readonly #backlogs: Map<Recipient, Backlog> = new Map();
   readonly #node: Account;
-  #cancelPoll: Cancel | undefined;
-  #isStopped = false;
+  readonly #pollTimer: Timer;
 
   constructor(clock: Clock, limits: ServerLimits, node: Account) {
     this.#node = node;
     this.#clock = clock;
+    this.#pollTimer = new Timer(clock);
     this.#limits = limits;
   }
 
@@ -92,10 +92,9 @@ export class UnsentResponses {
 
   /** Polls until no recipient is tracked. */
   startPolling(): void {
-    if (this.#isStopped) return;
+    if (this.#pollTimer.isSet) return;
     const startMs = this.#clock.nowMs();
-    this.#cancelPoll ??= this.#clock.after(pollMs, () => {
-      this.#cancelPoll = undefined;
+    this.#pollTimer.set(pollMs, () => {
       // Limit the elapsed time, so that a pause of this process does not make clients appear stalled.
       const elapsedMs = Math.min(this.#clock.nowMs() - startMs, 10 * pollMs);
       for (const [recipient, backlog] of [...this.#backlogs]) this.#poll(recipient, backlog, elapsedMs);
@@ -104,8 +103,7 @@ export class UnsentResponses {
   }
 
   stop(): void {
-    this.#isStopped = true;
-    this.#cancelPoll?.();
+    this.#pollTimer.stop();
   }
 
   #poll(recipient: Recipient, backlog: Backlog, elapsedMs: number): void {

@@ -3,7 +3,7 @@
  * client, a node that gets no changes looks the same as an idle store.
  */
 
-import { type Cancel, type Clock, QuorateError, type Steps, type WorkQueue } from "@quorate/base";
+import { type Clock, QuorateError, type Steps, Timer, type WorkQueue } from "@quorate/base";
 import { idKey, type ResponseBody, type WatchRequest } from "@quorate/protocol";
 import { notCurrent, type RaftNode } from "@quorate/raft";
 import type { Account } from "../access/accounts.ts";
@@ -29,11 +29,11 @@ export class WatchService {
   readonly #connections: Set<ConnectionWatches> = new Set();
   readonly #starting: Set<ServedWatch> = new Set();
   readonly #queue: WorkQueue;
-  #cancelRound: Cancel | undefined;
-  #isStopped = false;
+  readonly #roundTimer: Timer;
 
   constructor(ports: WatchServicePorts) {
     this.#ports = ports;
+    this.#roundTimer = new Timer(ports.clock);
     this.hubs = new WatchHubs({ store: ports.store, scheduler: ports.node.scheduler });
     this.#queue = ports.node.scheduler.queue("node");
   }
@@ -99,22 +99,20 @@ export class WatchService {
   }
 
   stop(): void {
-    this.#isStopped = true;
-    this.#cancelRound?.();
+    this.#roundTimer.stop();
     this.#starting.clear();
     this.hubs.stop();
   }
 
   /** Schedules the next progress notification. */
   #armRound(): void {
-    if (this.#isStopped) return;
-    this.#cancelRound ??= this.#ports.clock.after(roundMs, () => this.#queue.run(this.#round()));
+    this.#roundTimer.setOnce(roundMs, () => this.#queue.run(this.#round()));
   }
 
   *#round(): Steps {
     yield* this.hubs.endSlow();
     for (const connection of this.#connections) yield connection.sendProgress();
-    this.#cancelRound = undefined;
+    this.#roundTimer.clear();
     if (this.size > 0) this.#armRound();
   }
 

@@ -7,7 +7,7 @@
  * caller never waits, and a slow link does not make the wait longer.
  */
 
-import type { Cancel, Clock, QuorateError } from "@quorate/base";
+import { type Clock, type QuorateError, Timer } from "@quorate/base";
 import { type CommandResult, type EntryResult, encodeBatch } from "@quorate/protocol";
 import { asQuorateError } from "../errors.ts";
 
@@ -31,10 +31,11 @@ export class WriteBatcher {
   #weight = 0;
   /** The number of partial batches that are being committed. */
   #partialBatches = 0;
-  #cancelWait: Cancel | undefined;
+  readonly #waitTimer: Timer;
 
   constructor(clock: Pick<Clock, "after" | "defer">, propose: Propose) {
     this.#clock = clock;
+    this.#waitTimer = new Timer(clock);
     this.#propose = propose;
   }
 
@@ -51,7 +52,7 @@ export class WriteBatcher {
   #schedule(): void {
     const flush = (): void => void this.#flushPartial();
     if (this.#partialBatches < maxPartialBatches) this.#clock.defer(flush);
-    else this.#cancelWait ??= this.#clock.after(maxWaitMs, flush);
+    else this.#waitTimer.setOnce(maxWaitMs, flush);
   }
 
   async #flushPartial(): Promise<void> {
@@ -59,7 +60,7 @@ export class WriteBatcher {
     this.#partialBatches += 1;
     await this.#flush();
     this.#partialBatches -= 1;
-    if (this.#cancelWait !== undefined) this.#schedule();
+    if (this.#waitTimer.isSet) this.#schedule();
   }
 
   /** Resolves when the batch has its outcome. */
@@ -70,8 +71,7 @@ export class WriteBatcher {
     this.#proposals = [];
     this.#settlers = [];
     this.#weight = 0;
-    this.#cancelWait?.();
-    this.#cancelWait = undefined;
+    this.#waitTimer.clear();
     await this.#propose(proposals.length === 1 ? proposals[0] : encodeBatch(proposals)).then(
       ({ result }) => {
         for (const [at, settle] of settlers.entries()) settle(result.batched?.[at] ?? result);

@@ -5,7 +5,7 @@
  * or a delay, the leader writes no readings.
  */
 
-import { type Cancel, type Clock, type Logger, QuorateError, sleep } from "@quorate/base";
+import { type Clock, type Logger, QuorateError, sleep, Timer } from "@quorate/base";
 import { type ByteString, type CommandResult, encodeProposal } from "@quorate/protocol";
 import type { RaftNode } from "@quorate/raft";
 import {
@@ -91,11 +91,12 @@ export class KeyExpirer {
   #checkedMs: number;
   #hasFailed = false;
   #isProposing = false;
-  #timer: { readonly dueMs: number; readonly cancel: Cancel } | undefined;
+  readonly #timer: Timer;
 
   /** All entries of earlier terms must be applied. */
   constructor(ports: KeyExpirerPorts, scope: TermScope) {
     this.#ports = ports;
+    this.#timer = new Timer(ports.clock, scope);
     this.#scope = scope;
     this.#startMs = ports.clock.bootMs();
     this.#offsetMs = ports.store.keyTimers.clockMs - this.#startMs;
@@ -129,14 +130,10 @@ export class KeyExpirer {
     const { clock, store } = this.#ports;
     const checkMs = store.queues.delayed.size > 0 ? clock.bootMs() + wallCheckMs : Infinity;
     const dueMs = Math.min(checkMs, this.#nextReadingMs());
-    if (dueMs >= (this.#timer?.dueMs ?? Infinity)) return;
-    this.#timer?.cancel();
-    const cancel = this.#scope.after(Math.max(1, dueMs - clock.bootMs()), () => {
-      this.#timer = undefined;
+    this.#timer.setBy(dueMs, Math.max(1, dueMs - clock.bootMs()), () => {
       if (this.#nextReadingMs() <= clock.bootMs()) void this.#propose();
       else this.schedule();
     });
-    this.#timer = { dueMs, cancel };
   }
 
   /** Returns the time until `key` is due, or undefined if it has no timer. */

@@ -14,7 +14,7 @@
  * the keep-alive. A timer's command carries the Raft term and the lease term, so it cannot affect another grant.
  */
 
-import type { Cancel, Clock, Logger, WorkQueue } from "@quorate/base";
+import { type Clock, type Logger, Timer, type WorkQueue } from "@quorate/base";
 import {
   type ByteString,
   type Command,
@@ -47,13 +47,13 @@ export interface LeaseTimersOptions {
   readonly retryMs: number;
 }
 
-interface Timer extends LeaseDue {
+interface LeaseTimer extends LeaseDue {
   dueMs: number;
   /** When to record the timer's progress next. Infinity if the timer started in this Raft term. */
   recordMs: number;
 }
 
-type NeededTimer = Pick<Timer, "what" | "term" | "dueMs">;
+type NeededTimer = Pick<LeaseTimer, "what" | "term" | "dueMs">;
 
 const leasesPerStep = 4_096;
 
@@ -64,10 +64,9 @@ export class LeaseTimers {
   /**
    * The timers by lease name. A lease has at most one timer per grant, and one for its lock delay or its next grant.
    */
-  readonly #timers: Map<ByteString, readonly Timer[]> = new Map();
+  readonly #timers: Map<ByteString, readonly LeaseTimer[]> = new Map();
   readonly #scope: TermScope;
-  #cancel: Cancel | undefined;
-  #armedMs: number = Infinity;
+  readonly #timeout: Timer;
   /** True while a batch is proposed but not yet applied. */
   #isProposing = false;
   /** The end of the grace period, or Infinity if there is none. */
@@ -77,6 +76,7 @@ export class LeaseTimers {
 
   constructor(ports: LeaseTimersPorts, options: LeaseTimersOptions, scope: TermScope) {
     this.#ports = ports;
+    this.#timeout = new Timer(ports.clock, scope);
     this.#options = options;
     this.#queue = ports.node.scheduler.queue("node");
     this.#scope = scope;
@@ -95,7 +95,7 @@ export class LeaseTimers {
     return [...this.#all()].length;
   }
 
-  *#all(): Generator<Timer> {
+  *#all(): Generator<LeaseTimer> {
     for (const timers of this.#timers.values()) yield* timers;
   }
 
@@ -143,7 +143,7 @@ export class LeaseTimers {
     }
     const running = new Map(this.#timers.get(name)?.map((timer) => [keyOf(timer), timer]));
     const recorded = new Map(lease.timers.map((timer) => [keyOf(timer), timer.remainingMs]));
-    const timers = needed.map((next): Timer => {
+    const timers = needed.map((next): LeaseTimer => {
       const before = running.get(keyOf(next));
       // An unrelated change must not restart a running timer. A second `breakLease` command may shorten the timer, but
       // never extends it.
@@ -196,19 +196,13 @@ export class LeaseTimers {
    * fire when no timer is due, which is harmless.
    */
   #armBy(dueMs: number): void {
-    if (dueMs >= this.#armedMs) return;
-    this.#cancel?.();
-    this.#armedMs = dueMs;
-    const delayMs = Math.max(1, dueMs - this.#ports.clock.bootMs());
-    this.#cancel = this.#scope.after(delayMs, () => {
-      this.#cancel = undefined;
+    this.#timeout.setBy(dueMs, Math.max(1, dueMs - this.#ports.clock.bootMs()), () => {
       // Before running the timers, handle any claims that arrived while this process was paused.
       this.#ports.clock.defer(() => this.#queue.add(() => this.#run()));
     });
   }
 
   #run(): void {
-    this.#armedMs = Infinity;
     const { clock } = this.#ports;
     const { leaderTerm } = this.#scope;
     if (this.#scope.ended || this.#isProposing) return;
@@ -302,6 +296,6 @@ export class LeaseTimers {
   }
 }
 
-function keyOf({ what, term }: Pick<Timer, "what" | "term">): string {
+function keyOf({ what, term }: Pick<LeaseTimer, "what" | "term">): string {
   return what + term;
 }

@@ -3,13 +3,14 @@
  * stall the nodes for longer than an election timeout, so the leader proposes one batch at a time.
  */
 
-import { type Cancel, type Logger, scheduled } from "@quorate/base";
+import { type Clock, type Logger, scheduled, Timer } from "@quorate/base";
 import type { CommandResult } from "@quorate/protocol";
 import type { RaftNode } from "@quorate/raft";
 import { releasableSessions, removedOwners, type StoreState } from "../../machine/index.ts";
 import { proposeOwn, type TermScope } from "./termScope.ts";
 
 export interface SessionReleaserPorts {
+  readonly clock: Clock;
   readonly node: Pick<RaftNode<CommandResult>, "propose" | "scheduler">;
   readonly logger: Logger;
   readonly store: StoreState;
@@ -23,10 +24,11 @@ export class SessionReleaser {
   readonly #scope: TermScope;
   /** The users at the start of the latest scan. A change of the users replaces that scan. */
   #users: StoreState["access"]["users"] | undefined;
-  #cancelRetry: Cancel | undefined;
+  readonly #retryTimer: Timer;
 
   constructor(ports: SessionReleaserPorts, scope: TermScope) {
     this.#ports = ports;
+    this.#retryTimer = new Timer(ports.clock, scope);
     this.#scope = scope;
     void this.#scan();
   }
@@ -39,7 +41,7 @@ export class SessionReleaser {
     const { node, store } = this.#ports;
     const { users } = store.access;
     this.#users = users;
-    this.#cancelRetry?.();
+    this.#retryTimer.clear();
     if (removedOwners(store).size === 0) return;
     const queue = node.scheduler.queue("node");
     for (let from = 0; users === this.#users && !this.#scope.ended; ) {
@@ -51,7 +53,7 @@ export class SessionReleaser {
       from = last + 1;
       const command = { kind: "releaseSessions", sessions: releasableSessions(store, ids) } as const;
       if (command.sessions.length > 0 && (await proposeOwn(this.#ports, command)) !== "applied") {
-        if (users === this.#users) this.#cancelRetry = this.#scope.after(retryMs, () => void this.#scan());
+        if (users === this.#users) this.#retryTimer.set(retryMs, () => void this.#scan());
         return;
       }
     }

@@ -9,10 +9,10 @@
 import {
   type Backoff,
   backoffMs,
-  type Cancel,
   type Clock,
   QuorateError,
   sleep,
+  Timer,
   Wakeup,
   yieldTurn,
 } from "@quorate/base";
@@ -65,11 +65,12 @@ export class SnapshotBuilder {
   readonly #ended = new Wakeup();
   #lastFailure: { readonly error: unknown } | undefined;
   readonly #progress = new Wakeup();
-  #cancelRetry: Cancel | undefined;
+  readonly #retryDelay: Timer;
   #failures = 0;
 
   constructor(ports: BuilderPorts) {
     this.#ports = ports;
+    this.#retryDelay = new Timer(ports.clock);
     this.#takenIndex = ports.state.snapshots.newest?.lastIncluded.index ?? 0;
     ports.disk?.calibrate(ports.state.snapshots.newest?.bytes ?? 0, this.#stateBytes());
   }
@@ -117,7 +118,7 @@ export class SnapshotBuilder {
     const { options, state, disk } = this.#ports;
     if (appliedIndex <= this.#takenIndex || this.#isStopped) return false;
     if (this.#requestedIndex > this.#takenIndex) return true;
-    if (this.#cancelRetry !== undefined) return false;
+    if (this.#retryDelay.isSet) return false;
     const entries = appliedIndex - this.#takenIndex + this.#extraCommands;
     const lastBytes = state.snapshots.newest?.bytes ?? 0;
     if (disk?.isTight) {
@@ -241,10 +242,7 @@ export class SnapshotBuilder {
   }
 
   #retryLater(): void {
-    this.#cancelRetry?.();
-    this.#cancelRetry = this.#ports.clock.after(backoffMs(undefined, backoff, this.#failures), () => {
-      this.#cancelRetry = undefined;
-    });
+    this.#retryDelay.set(backoffMs(undefined, backoff, this.#failures), () => {});
     this.#failures += 1;
   }
 
@@ -269,7 +267,7 @@ export class SnapshotBuilder {
     this.#isStopped = true;
     this.#cancellation.abort();
     this.#ended.wake();
-    this.#cancelRetry?.();
+    this.#retryDelay.stop();
     this.#progress.wake();
   }
 }

@@ -1,7 +1,6 @@
 /** Holds a node's standing, and performs the actions of each transition. It makes no decision of its own. */
 
 import {
-  type Cancel,
   type Clock,
   deferred,
   invariant,
@@ -9,6 +8,7 @@ import {
   type QuorateError,
   type Standing,
   sleep,
+  Timer,
   unreachable,
   within,
 } from "@quorate/base";
@@ -43,13 +43,14 @@ export class StandingDriver {
   readonly #stopped = deferred<QuorateError | undefined>();
   /** An action can cause an observation, which must wait until the other actions of its transition are done. */
   readonly #pending: (() => Transition)[] = [];
-  #cancelTimer: Cancel | undefined;
+  readonly #timer: Timer;
   #request: AbortController | undefined;
   #stopSignal: AbortSignal | undefined;
 
   constructor(ports: StandingPorts) {
     const { self, address, configuredPeers: peers, electionTimeoutMaxMs, membership } = ports;
     this.#ports = ports;
+    this.#timer = new Timer(ports.clock);
     this.#settings = {
       self,
       address,
@@ -112,11 +113,10 @@ export class StandingDriver {
         this.#send(action.request, action.afterMs).catch(ports.failed);
         break;
       case "setTimer":
-        this.#cancelTimer?.();
-        this.#cancelTimer = ports.clock.after(action.afterMs, () => this.observe({ kind: "timer" }));
+        this.#timer.set(action.afterMs, () => this.observe({ kind: "timer" }));
         break;
       case "cancel":
-        this.#cancelTimer?.();
+        this.#timer.clear();
         this.#request?.abort();
         this.#request = undefined;
         ports.membership?.requests.disconnect();
