@@ -1,4 +1,5 @@
 /** Compares the printed story of a run with the trace, the recording and the schedule of a second run. */
+
 import { RunRecorder, simulate } from "@quorate/sim";
 import {
   partitionSchedule,
@@ -9,7 +10,8 @@ import {
 import { expect, it } from "vitest";
 import { storyLines } from "../../packages/cli/src/sim/report.ts";
 import { runSeed } from "../../packages/cli/src/sim/seedRun.ts";
-import { describePartition, type Path } from "../../packages/sim-cluster/src/faults/fault.ts";
+import { describePartition } from "../../packages/sim-cluster/src/faults/describe.ts";
+import type { Path } from "../../packages/sim-cluster/src/faults/fault.ts";
 import {
   intervalKinds,
   outcomes,

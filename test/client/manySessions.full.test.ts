@@ -12,7 +12,7 @@ describe("a day of clients that connect and leave", () => {
     const options = { heartbeatMs: 10_000, electionTimeoutMinMs: 20_000, electionTimeoutMaxMs: 40_000 };
     const simulation = await healthyCluster({ seed: 31, nodes: 3, layer: "store", options });
     const { cluster, world } = simulation;
-    const workload = simulation.workload as sim.StoreWorkload;
+    const workload = (simulation.workload as sim.StoreWorkload).keys;
     await sim.runFor(simulation, minuteMs);
     const before = { ends: world.network.openEnds(), events: world.scheduler.size };
 

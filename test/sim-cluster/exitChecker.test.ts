@@ -1,4 +1,5 @@
 import { expect, it } from "vitest";
+import { joinCluster } from "../../packages/sim-cluster/src/cluster/requests.ts";
 import { setHanging } from "../../packages/sim-cluster/src/environment/disk/stores.ts";
 import { healthyCluster, reach, verdict } from "../harness/simulated/scenarios.ts";
 import * as sim from "../harness/simulated/simulator.ts";
@@ -8,7 +9,7 @@ it("accepts a join that times out, and whose bootstrap record becomes durable du
   const { cluster, world } = simulation;
   const joiner = cluster.host("n4");
   const standing = () => joiner.running?.raft.status().standing;
-  cluster.join(joiner, { votes: true, replaces: undefined });
+  joinCluster(cluster, joiner, { votes: true, replaces: undefined });
   await reach(simulation, () => standing() === "added");
   setHanging(joiner.diskProfile, true);
   // The record arrives, and then a partition explains the timeout.

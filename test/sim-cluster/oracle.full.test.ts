@@ -5,7 +5,7 @@ import { describe, expect, it } from "vitest";
 import * as scenarios from "../harness/simulated/scenarios.ts";
 import * as sim from "../harness/simulated/simulator.ts";
 
-type Oracle = sim.StoreWorkload["oracle"];
+type Oracle = sim.StoreWorkload["keys"]["oracle"];
 
 interface Fixture {
   readonly oracle: Oracle;
@@ -16,7 +16,7 @@ interface Fixture {
 
 function createFixture(): Fixture {
   const simulation = sim.openSimulation({ seed: 1, nodes: 3, layer: "store", profile: sim.healthyProfile });
-  const { oracle } = simulation.workload as sim.StoreWorkload;
+  const { oracle } = (simulation.workload as sim.StoreWorkload).keys;
   let index = 0;
   return {
     oracle,

@@ -15,13 +15,12 @@ export { healthyLink, type LinkProfile } from "./environment/network/paths.ts";
 export type { SimulatedProcess } from "./environment/process.ts";
 export { errorMessage } from "./environment/trace.ts";
 export type { World } from "./environment/world.ts";
+export { describeFault, faultLabel } from "./faults/describe.ts";
 export {
   deploymentKinds,
-  describeFault,
   type Fault,
   type FaultKind,
   faultKinds,
-  faultLabel,
   type RandomFault,
   replacementKinds,
   type ScriptedFault,

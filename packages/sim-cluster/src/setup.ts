@@ -11,8 +11,8 @@ import { Checks } from "./invariants/checks.ts";
 import { History } from "./invariants/history.ts";
 import type { WorldOptions } from "./options.ts";
 import type { Recorder } from "./recorder.ts";
-import { StoreWorkload } from "./workloads/kv/clients.ts";
 import { SerialWorkload } from "./workloads/raft/serials.ts";
+import { StoreWorkload } from "./workloads/store.ts";
 import type { Workload } from "./workloads/workload.ts";
 
 /** The nodes, environment, faults and checks that `simulate`, `checkSafety` and `virtualCluster` share. */

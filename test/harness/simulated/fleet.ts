@@ -1,5 +1,6 @@
 import type { AssembledNode } from "@quorate/node/internal";
 import type { VirtualWorld } from "@quorate/sim";
+import { wipeDirectory } from "../../../packages/sim-cluster/src/cluster/damage.ts";
 import type { SimulatedHost } from "./simulator.ts";
 import { metWithin, type Stage } from "./stage.ts";
 
@@ -61,7 +62,7 @@ export class Fleet {
   }
 
   wipe(nodes: string): void {
-    for (const host of this.hosts(nodes)) this.stage.cluster.wipe(host);
+    for (const host of this.hosts(nodes)) wipeDirectory(this.stage.cluster, host);
   }
 
   /** Waits until there is one leader and all nodes have applied the whole log. */

@@ -1,5 +1,6 @@
 /** Partial partitions and restarts that have livelocked real clusters. Mutant tests load this file as one module. */
 
+import { requestTransfer } from "../../../packages/sim-cluster/src/cluster/requests.ts";
 import { healthyCluster, isolate, type Layer, leaderOf, operateFor, outcomeOf } from "./scenarios.ts";
 import type { SimulatedHost, Simulation } from "./simulator.ts";
 import * as sim from "./simulator.ts";
@@ -136,7 +137,9 @@ export async function restlessLeaders(layer: Layer): Promise<ScenarioResult> {
   const { simulation } = await startCluster(3, layer);
   const { cluster, world } = simulation;
   for (const delayMs of [2_000, 4_000, 6_000]) {
-    world.scheduler.schedule(delayMs, undefined, () => cluster.transfer(leaderOf(simulation), undefined));
+    world.scheduler.schedule(delayMs, undefined, () =>
+      requestTransfer(cluster, leaderOf(simulation), undefined),
+    );
   }
   return cutAndCheck(simulation, [], cluster.hosts);
 }

@@ -1,5 +1,6 @@
 /** Steps for tests of the simulator's own workloads, checkers and injectors, and of the bare Raft layer. */
 
+import { requestTransfer } from "../../../packages/sim-cluster/src/cluster/requests.ts";
 import { haveLeader, pending } from "../../../packages/sim-cluster/src/phases/liveness/pending.ts";
 import type { SimulatedHost, Simulation } from "./simulator.ts";
 import * as sim from "./simulator.ts";
@@ -59,7 +60,7 @@ export async function reach(
 
 /** Transfers leadership to `host`, and waits until it has committed an entry. */
 export async function makeLeader(simulation: Simulation, host: SimulatedHost): Promise<void> {
-  simulation.cluster.transfer(leaderOf(simulation), host.name);
+  requestTransfer(simulation.cluster, leaderOf(simulation), host.name);
   await reach(simulation, () => simulation.cluster.leader() === host && haveLeader(simulation, []));
 }
 

@@ -21,4 +21,4 @@ export {
 export { checkLoss } from "../../../packages/sim-cluster/src/phases/liveness/loss.ts";
 export { restartAll, restartOne } from "../../../packages/sim-cluster/src/phases/liveness/restarts.ts";
 export { openSimulation, runFor, type Simulation } from "../../../packages/sim-cluster/src/setup.ts";
-export { StoreWorkload } from "../../../packages/sim-cluster/src/workloads/kv/clients.ts";
+export { StoreWorkload } from "../../../packages/sim-cluster/src/workloads/store.ts";

@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { rollBack } from "../../../packages/sim-cluster/src/cluster/damage.ts";
 import { noticeWith } from "../../harness/notices.ts";
 import { deadAfterMs, type Replicas, withReplicas } from "../../harness/simulated/autopilot.ts";
 
@@ -49,9 +50,9 @@ describe("one configuration", () => {
       fleet.wipe("n1");
       await world.sleep(5_000);
       await fleet.deploy("n1", "n1");
-      const copy = fleet.stage.cluster.copy(host);
+      const copy = host.directory.copy();
       await fleet.reaches("123");
-      fleet.stage.cluster.rollBack(host, copy);
+      rollBack(fleet.stage.cluster, host, copy);
       await fleet.deploy("n1", "n1");
       await fleet.until(() => !host.isUp);
       expect(host.stopReason).toMatch(/^DATA_LOST.*older copy from before the node joined/);

@@ -1,6 +1,8 @@
 /** Joining and removal on simulated nodes, and which exits the simulator accepts. */
 
 import { describe, expect, it, vi } from "vitest";
+import { wipeDirectory } from "../../../packages/sim-cluster/src/cluster/damage.ts";
+import { changeMembers, joinCluster } from "../../../packages/sim-cluster/src/cluster/requests.ts";
 import {
   followerOf,
   healthyCluster,
@@ -30,10 +32,10 @@ describe("a wiped node", () => {
     for (const name of ["n1", "n2", "n3"]) {
       const { simulation, cluster, becomesVoter } = await start("store");
       const host = cluster.host(name);
-      cluster.wipe(host, "bootstrap");
+      wipeDirectory(cluster, host, "bootstrap");
       cluster.start(host);
       await sim.runFor(simulation, 200);
-      cluster.join(host, plan);
+      joinCluster(cluster, host, plan);
       expect(await becomesVoter(host)).toBe(true);
       expect(host.starts).toBe(3);
     }
@@ -42,7 +44,7 @@ describe("a wiped node", () => {
   it("joins at the first attempt while connections from before a power loss still look open", async () => {
     const { cluster, follower, becomesVoter } = await start("store");
     cluster.crash(follower, true);
-    cluster.wipe(follower, plan);
+    wipeDirectory(cluster, follower, plan);
     cluster.start(follower);
     expect(await becomesVoter(follower)).toBe(true);
     expect(follower.starts).toBe(2);
@@ -51,13 +53,13 @@ describe("a wiped node", () => {
   it("stops reporting a refusal once the peer accepts it", async () => {
     const { simulation, cluster, leader, follower } = await start("raft");
     const id = follower.member!.member;
-    cluster.wipe(follower, "bootstrap");
+    wipeDirectory(cluster, follower, "bootstrap");
     cluster.start(follower);
     await sim.runFor(simulation, 200);
     const status = (): string => JSON.stringify(follower.running!.raft.status());
     expect(status()).toContain("refused this node");
     const by = { id: follower.member!.member, address: follower.address };
-    cluster.changeMembers(leader, [{ kind: "replace", id, by }]);
+    changeMembers(cluster, leader, [{ kind: "replace", id, by }]);
     await sim.runFor(simulation, 1_000);
     expect(status()).not.toContain("refused this node");
   });
@@ -68,7 +70,7 @@ describe("the simulator", () => {
     const { simulation, cluster, becomesVoter } = await start("raft");
     const joiner = cluster.host("n4");
     isolate(simulation, "n4");
-    cluster.join(joiner, plan);
+    joinCluster(cluster, joiner, plan);
     expect(await sim.runFor(simulation, 5_000, () => joiner.starts === 2)).toBe(true);
     simulation.nemesis.heal();
     expect(await becomesVoter(joiner)).toBe(true);
@@ -78,7 +80,7 @@ describe("the simulator", () => {
     const { simulation, cluster, history } = await start("raft");
     isolate(simulation, "n4");
     vi.spyOn(simulation.world.paths, "isIntact").mockReturnValue(true);
-    cluster.join(cluster.host("n4"), plan);
+    joinCluster(cluster, cluster.host("n4"), plan);
     await sim.runFor(simulation, 5_000);
     expect(history.violations).toMatchObject([{ invariant: "no unexpected stop" }]);
   });
@@ -86,11 +88,11 @@ describe("the simulator", () => {
   it("waits for a node to stop that was removed while it was down, and lets it join again", async () => {
     const { simulation, cluster, leader, follower, becomesVoter } = await start("store");
     cluster.crash(follower, false);
-    cluster.changeMembers(leader, [{ kind: "remove", id: follower.member!.member }]);
+    changeMembers(cluster, leader, [{ kind: "remove", id: follower.member!.member }]);
     await sim.runFor(simulation, 4_000);
     await sim.checkConvergence(simulation);
     expect(follower.stopReason).toMatch(/^REMOVED/);
-    cluster.wipe(follower, plan);
+    wipeDirectory(cluster, follower, plan);
     cluster.start(follower);
     expect(await becomesVoter(follower)).toBe(true);
   });
@@ -104,7 +106,7 @@ describe("the simulator", () => {
     isolate(simulation, "n3");
     cluster.startAll();
     await sim.runFor(simulation, 500);
-    cluster.wipe(cluster.host(wiped));
+    wipeDirectory(cluster, cluster.host(wiped));
     // A partition that never heals stands in for a bug that prevents the bootstrap.
     vi.spyOn(world.paths, "heal").mockReturnValue();
     await sim.checkConvergence(simulation);

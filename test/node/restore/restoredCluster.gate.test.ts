@@ -7,6 +7,7 @@ import { restoreContent, viewOf, writeContent } from "@quorate/kv/machine";
 import { bootstrapFromStore, type NewCluster } from "@quorate/node/restore";
 import { openLog } from "@quorate/storage/internal";
 import { describe, expect, it } from "vitest";
+import { wipeDirectory } from "../../../packages/sim-cluster/src/cluster/damage.ts";
 import { openDirectory } from "../../../packages/sim-cluster/src/environment/disk/stores.ts";
 import { itWithSeeds } from "../../harness/seeds.ts";
 import { type Leases, withLeases } from "../../harness/simulated/leases.ts";
@@ -35,7 +36,7 @@ function restored(
       configuration: configuration!,
     };
     world.partition(["holder"]);
-    for (const each of stage.cluster.hosts) stage.cluster.wipe(each);
+    for (const each of stage.cluster.hosts) wipeDirectory(stage.cluster, each);
 
     const { name, address, directory, diskProfile } = stage.cluster.host("n1");
     const random = stage.world.random("restore");

@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { rollBack, rotLog, wipeDirectory } from "../../../packages/sim-cluster/src/cluster/damage.ts";
 import { toMessage } from "../../harness/notices.ts";
 import {
   converge,
@@ -21,7 +22,7 @@ describe("a directory that was wiped", () => {
   it("is refused as an unknown incarnation, while the cluster continues", async () => {
     const { simulation, victim } = await loadedCluster(21);
     const { cluster } = simulation;
-    cluster.wipe(victim);
+    wipeDirectory(cluster, victim);
     cluster.start(victim);
     await sim.runFor(simulation, 8_000);
     const status = victim.running?.raft.status();
@@ -36,11 +37,11 @@ describe("an older copy of a directory", () => {
   it("is refused by peers with a higher watermark, and the node stops", async () => {
     const { simulation, victim } = await loadedCluster(22);
     const { cluster } = simulation;
-    const copy = cluster.copy(victim);
+    const copy = victim.directory.copy();
     cluster.crash(victim, false);
     cluster.start(victim);
     await operateFor(simulation, 500);
-    cluster.rollBack(victim, copy);
+    rollBack(cluster, victim, copy);
     cluster.start(victim);
     await sim.runFor(simulation, 8_000, () => victim.stopReason !== undefined);
     expect(victim.stopReason).toMatch(/older copy/);
@@ -64,11 +65,11 @@ describe("an older copy of a directory", () => {
     };
     // After the rollback, only the reporter has the last acknowledged write.
     cluster.crash(other, false);
-    const copy = cluster.copy(victim);
+    const copy = victim.directory.copy();
     for (let count = 0; count < 3; count += 1) {
       expect(await outcomeOf(simulation, simulation.workload.write(reporter, 1_000))).toBe(true);
     }
-    cluster.rollBack(victim, copy);
+    rollBack(cluster, victim, copy);
     for (let count = 0; count < 8; count += 1) await restart(victim);
     await restart(reporter);
     await restart(victim);
@@ -90,7 +91,7 @@ describe("a log that silently lost batches", () => {
       const { cluster, history } = simulation;
       await operateFor(simulation, 10_000);
       const count = victim.directory.batchCount;
-      cluster.rot(victim, Math.floor(count * share), count);
+      rotLog(cluster, victim, Math.floor(count * share), count);
       cluster.start(victim);
       await sim.runFor(simulation, 6_000);
       const found =

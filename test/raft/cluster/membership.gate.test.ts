@@ -2,6 +2,12 @@
 
 import { type MemberId, nodeIdOf } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
+import { wipeDirectory } from "../../../packages/sim-cluster/src/cluster/damage.ts";
+import {
+  changeMembers,
+  joinCluster,
+  requestTransfer,
+} from "../../../packages/sim-cluster/src/cluster/requests.ts";
 import { itWithSeeds } from "../../harness/seeds.ts";
 import { followerOf, healthyCluster, isolate, leaderOf } from "../../harness/simulated/scenarios.ts";
 import { simulateSafely } from "../../harness/simulated/seedRuns.ts";
@@ -29,10 +35,10 @@ describe("a member that was partitioned while another node joined", () => {
     const away = followerOf(simulation);
     const newcomer = cluster.host("n4");
     isolate(simulation, away.name);
-    cluster.join(newcomer, { votes: true, replaces: undefined });
+    joinCluster(cluster, newcomer, { votes: true, replaces: undefined });
     const isVoter = (): boolean => history.configuration?.configuration.voters.length === 4;
     expect(await runFor(simulation, 20_000, isVoter)).toBe(true);
-    cluster.transfer(leader, "n4");
+    requestTransfer(cluster, leader, "n4");
     expect(await runFor(simulation, 5_000, () => cluster.leader() === newcomer)).toBe(true);
     simulation.nemesis.heal();
     const hasAll = (): boolean =>
@@ -49,7 +55,7 @@ describe("a node that is wiped again before it was promoted", () => {
     const leader = leaderOf(simulation);
     const wiped = followerOf(simulation);
     const plan = { votes: true, replaces: undefined };
-    cluster.wipe(wiped, plan);
+    wipeDirectory(cluster, wiped, plan);
     cluster.start(wiped);
     const waits = (): boolean =>
       leader.member?.state?.log.configurations.at(-1)?.configuration.learners.length === 1;
@@ -57,7 +63,7 @@ describe("a node that is wiped again before it was promoted", () => {
     isolate(simulation, wiped.name);
     await runFor(simulation, 500);
     expect(waits()).toBe(true);
-    cluster.wipe(wiped, plan);
+    wipeDirectory(cluster, wiped, plan);
     simulation.nemesis.heal();
     cluster.start(wiped);
     const isBack = (): boolean =>
@@ -75,7 +81,7 @@ describe("a joining node that is removed before it learns that it was added", ()
       const { voters, learners } = history.configuration?.configuration ?? { voters: [], learners: [] };
       return [...voters, ...learners].find(({ id }) => nodeIdOf(id) === "n4")?.id;
     };
-    cluster.join(newcomer, { votes: true, replaces: undefined });
+    joinCluster(cluster, newcomer, { votes: true, replaces: undefined });
     // Partition the node as soon as it becomes a member.
     const isAdded = await runFor(simulation, 10_000, () => {
       if (named() === undefined) return false;
@@ -83,7 +89,7 @@ describe("a joining node that is removed before it learns that it was added", ()
       return true;
     });
     expect(isAdded && newcomer.isJoining).toBe(true);
-    cluster.changeMembers(cluster.leader()!, [{ kind: "remove", id: named()! }]);
+    changeMembers(cluster, cluster.leader()!, [{ kind: "remove", id: named()! }]);
     expect(await runFor(simulation, 10_000, () => named() === undefined)).toBe(true);
     // A shorter partition only delays the frames. The node would then learn of both changes, and stop as removed.
     await runFor(simulation, 2 * simulation.world.paths.link.silenceMs);
@@ -99,15 +105,15 @@ describe("a wiped and removed node that was restarted with its old options", () 
     const { cluster, history } = simulation;
     const leader = leaderOf(simulation);
     const wiped = followerOf(simulation);
-    cluster.wipe(wiped);
+    wipeDirectory(cluster, wiped);
     const voters = (): readonly MemberId[] =>
       (history.configuration?.configuration.voters ?? []).map(({ id }) => id);
     const before = voters().find((id) => nodeIdOf(id) === wiped.name)!;
-    cluster.changeMembers(leader, [{ kind: "remove", id: before }]);
+    changeMembers(cluster, leader, [{ kind: "remove", id: before }]);
     expect(await runFor(simulation, 5_000, () => voters().length === 2)).toBe(true);
     cluster.start(wiped);
     await runFor(simulation, 2_000);
-    cluster.join(wiped, { votes: true, replaces: undefined });
+    joinCluster(cluster, wiped, { votes: true, replaces: undefined });
     expect(await runFor(simulation, 10_000, () => voters().length === 3)).toBe(true);
   });
 });

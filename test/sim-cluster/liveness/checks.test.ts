@@ -1,5 +1,7 @@
 import { describe, expect, it, vi } from "vitest";
+import { wipeDirectory } from "../../../packages/sim-cluster/src/cluster/damage.ts";
 import type { SimulatedHost } from "../../../packages/sim-cluster/src/cluster/host.ts";
+import { joinCluster, requestTransfer } from "../../../packages/sim-cluster/src/cluster/requests.ts";
 import type { HealthySet } from "../../../packages/sim-cluster/src/phases/liveness/healthySet.ts";
 import { leasesPassedOn, restlessLeaders } from "../../harness/simulated/livenessScenarios.ts";
 import {
@@ -47,7 +49,7 @@ describe("without an excuse, the checks", () => {
     const write = workload.write.bind(workload);
     vi.spyOn(workload, "write").mockImplementation(async (host, timeoutMs) => {
       const isWritten = await write(host, timeoutMs);
-      if (isWritten && host === cluster.leader()) cluster.transfer(host, undefined);
+      if (isWritten && host === cluster.leader()) requestTransfer(cluster, host, undefined);
       return isWritten;
     });
     await sim.checkHealthySet(simulation, { ...sim.allNodes(simulation), withinMs: 10_000 });
@@ -129,7 +131,7 @@ describe("the healthy set of a liveness phase", () => {
     const simulation = await healthyCluster({ seed: 1, nodes: 5, layer: "raft" });
     const [a, b, c] = simulation.cluster.hosts as [SimulatedHost, SimulatedHost, SimulatedHost];
     simulation.cluster.crash(a, false);
-    simulation.cluster.wipe(b);
+    wipeDirectory(simulation.cluster, b);
     simulation.cluster.pause(c);
     const cores = Array.from({ length: 40 }, (_, seed) =>
       sim.chooseHealthySet(simulation, sim.createRandom(seed, "core")),
@@ -161,7 +163,7 @@ describe("the healthy set of a liveness phase", () => {
     const { cluster, world } = simulation;
     // n1 reaches two of five voters, and a third once n6 replaces n2.
     for (const name of ["n2", "n3", "n5"]) world.network.cut(name, "n1");
-    cluster.join(cluster.host("n6"), { votes: true, replaces: "n2" });
+    joinCluster(cluster, cluster.host("n6"), { votes: true, replaces: "n2" });
     for (let seed = 1; seed <= 40; seed += 1) {
       const { hosts } = sim.chooseHealthySet(simulation, sim.createRandom(seed, "core"));
       const names: readonly string[] = hosts.map(({ name }) => name);

@@ -1,6 +1,13 @@
 /** Each excuse has a script that reaches it, and that has a violation if the excuse is taken away. */
+
 import { isVoter } from "@quorate/raft";
 import { describe, expect, it, vi } from "vitest";
+import { wipeDirectory } from "../../../packages/sim-cluster/src/cluster/damage.ts";
+import {
+  changeMembers,
+  isChangeRequested,
+  joinCluster,
+} from "../../../packages/sim-cluster/src/cluster/requests.ts";
 import { type ExcuseName, excuses } from "../../../packages/sim-cluster/src/phases/liveness/excuses.ts";
 import {
   autopilot,
@@ -59,7 +66,7 @@ async function stalledBootstrap(): Promise<Simulation> {
 
 async function wipedMajority(joins?: typeof plan): Promise<Simulation> {
   const simulation = await healthyCluster(raftNodes);
-  for (const host of followersOf(simulation)) simulation.cluster.wipe(host, joins);
+  for (const host of followersOf(simulation)) wipeDirectory(simulation.cluster, host, joins);
   return checked(simulation);
 }
 
@@ -149,7 +156,7 @@ const scripts: Record<ExcuseName, readonly [title: string, violation: RegExp, sc
       async () => {
         const simulation = await autopilotCluster(3);
         const follower = followerOf(simulation);
-        simulation.cluster.changeMembers(leaderOf(simulation), [
+        changeMembers(simulation.cluster, leaderOf(simulation), [
           { kind: "demote", id: follower.member!.member },
         ]);
         await reach(simulation, () => !votes(simulation, follower));
@@ -169,13 +176,13 @@ const scripts: Record<ExcuseName, readonly [title: string, violation: RegExp, sc
         await makeLeader(simulation, cluster.host("n1"));
         const successor = cluster.host("n4");
         cluster.crash(cluster.host("n3"), false);
-        cluster.join(successor, plan);
+        joinCluster(cluster, successor, plan);
         await reach(simulation, () => votes(simulation, successor));
         await sim.runFor(simulation, 500);
         await makeLeader(simulation, successor);
         for (const host of listed.toReversed().map((name) => cluster.host(name))) {
-          cluster.changeMembers(successor, [{ kind: "remove", id: host.member!.member }]);
-          await reach(simulation, () => !cluster.isChangeRequested() && !host.isUp);
+          changeMembers(cluster, successor, [{ kind: "remove", id: host.member!.member }]);
+          await reach(simulation, () => !isChangeRequested(cluster) && !host.isUp);
           // The convergence phase does not start a spare.
           host.isSpare = host.name !== "n3";
         }
@@ -197,7 +204,7 @@ const scripts: Record<ExcuseName, readonly [title: string, violation: RegExp, sc
       /no common leader/,
       async () => {
         const simulation = await stalledBootstrap();
-        simulation.cluster.wipe(simulation.cluster.host("n1"));
+        wipeDirectory(simulation.cluster, simulation.cluster.host("n1"));
         return checked(simulation);
       },
     ],

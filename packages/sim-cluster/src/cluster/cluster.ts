@@ -4,20 +4,16 @@
  */
 
 import { invalidArgument, QuorateError } from "@quorate/base";
-import type { MembershipChange } from "@quorate/client";
 import type { AutopilotOptions } from "@quorate/node/internal";
-import { type ConfigurationChange, type LogStore, type MemberId, maxVoters } from "@quorate/raft";
-import { type DirectoryCopy, SimulatedDirectory } from "../environment/disk/directory.ts";
+import { type LogStore, type MemberId, maxVoters } from "@quorate/raft";
 import type { SimulatedProcess } from "../environment/process.ts";
 import type { DeterministicRandom } from "../environment/random.ts";
 import { errorMessage } from "../environment/trace.ts";
 import type { World } from "../environment/world.ts";
 import type { Checks } from "../invariants/checks.ts";
-import { acceptError } from "../invariants/errors.ts";
 import type { MemberHistory } from "../invariants/history.ts";
 import { ExitChecker } from "./exitChecker.ts";
-import { type JoinPlan, nodeNames, type RunningNode, SimulatedHost } from "./host.ts";
-import { areQuorum } from "./membership.ts";
+import { nodeNames, type RunningNode, SimulatedHost } from "./host.ts";
 
 export interface NodeFactory {
   /** If true, a removed node stops, and can only join again with an empty directory. */
@@ -30,11 +26,6 @@ const restartDelayMs = 500;
 
 function peersOption(hosts: readonly SimulatedHost[]): Readonly<Record<string, string>> {
   return Object.fromEntries(hosts.map(({ name, address }) => [name, address]));
-}
-
-function actionsOf(change: ConfigurationChange): readonly MembershipChange[] {
-  const isAction = change.kind === "remove" || change.kind === "promote" || change.kind === "demote";
-  return isAction ? [{ kind: change.kind, member: change.id }] : [];
 }
 
 export class SimulatedCluster {
@@ -50,10 +41,10 @@ export class SimulatedCluster {
   /** The members that asked to leave the cluster. */
   readonly leavers: Set<MemberId> = new Set();
   /** The requests for membership changes that have not ended, with the process that made each. */
-  readonly #requests = new Set<{ readonly process: SimulatedProcess | undefined }>();
+  readonly requests: Set<{ readonly process: SimulatedProcess | undefined }> = new Set();
   readonly #exits: ExitChecker;
   readonly #factory: NodeFactory;
-  readonly #diskRandom: DeterministicRandom;
+  readonly diskRandom: DeterministicRandom;
 
   readonly #initialHosts: readonly SimulatedHost[];
 
@@ -64,9 +55,9 @@ export class SimulatedCluster {
     this.#factory = factory;
     this.detectsRemoval = factory.detectsRemoval === true;
     this.#exits = new ExitChecker(this);
-    this.#diskRandom = world.random("disk");
+    this.diskRandom = world.random("disk");
     const names = nodeNames(count + spares);
-    this.hosts = names.map((name, at) => new SimulatedHost(name, this.#diskRandom, at >= count));
+    this.hosts = names.map((name, at) => new SimulatedHost(name, this.diskRandom, at >= count));
     this.#initialHosts = this.hosts.slice(0, count);
     checks.onLaterCluster = (founder) => this.#checkLaterCluster(founder);
   }
@@ -104,7 +95,7 @@ export class SimulatedCluster {
   }
 
   /** Returns the hosts that `host` needs for a bootstrap. The list is empty if `host` asks to join instead. */
-  #listedBy(host: SimulatedHost): readonly SimulatedHost[] {
+  listedBy(host: SimulatedHost): readonly SimulatedHost[] {
     return host.joins === undefined ? Object.keys(this.peersOf(host)).map((name) => this.host(name)) : [];
   }
 
@@ -116,7 +107,7 @@ export class SimulatedCluster {
     const { history } = this.checks;
     history.probe("second cluster");
     const kept = this.hosts
-      .flatMap((host) => this.#listedBy(host))
+      .flatMap((host) => this.listedBy(host))
       .find((host) => (host.member?.clusterId ?? clusterId) !== clusterId);
     history.require(
       kept === undefined,
@@ -239,7 +230,7 @@ export class SimulatedCluster {
     if (running === undefined || host.stopping !== undefined) return;
     this.world.trace.note(host.name, leaves ? "asked to leave" : "asked to stop");
     host.stopping = { restarts: false };
-    if (leaves) this.#requests.add({ process });
+    if (leaves) this.requests.add({ process });
     if (leaves && member !== undefined) this.leavers.add(member.member);
     const departureFailed = (error: unknown): void => {
       if (!(error instanceof QuorateError) || error.code !== "TIMED_OUT") throw error;
@@ -267,147 +258,6 @@ export class SimulatedCluster {
     this.world.trace.observer?.ended("paused", host.name);
     this.world.trace.note(host.name, `resumed, ${timersFirst ? "timers" : "arrivals"} first`);
     host.process?.resume(timersFirst);
-  }
-
-  /**
-   * Kills the process and wipes the host's own directory, even during a `foreignDisk` fault. `joins` sets how the node
-   * starts from now on. With "bootstrap", the node starts with a list of peers, and the existing cluster refuses it.
-   * Under autopilot, a node always keeps its `peers`.
-   */
-  wipe(host: SimulatedHost, joins: JoinPlan | "bootstrap" | undefined = host.joins): void {
-    this.restoreOwnDirectory(host);
-    this.crash(host, false);
-    this.world.trace.note(host.name, "directory wiped");
-    if (!host.directory.isEmpty) host.damage = "wiped";
-    host.directory.wipe();
-    host.member = undefined;
-    host.joins = joins === "bootstrap" || host.autopilot !== undefined ? undefined : joins;
-    if (this.checks.history.clusterIds.length === 0) return;
-    const isEmpty = (listed: readonly SimulatedHost[]): boolean =>
-      listed.length > 0 && listed.every(({ member }) => member?.clusterId === undefined);
-    this.isLost ||= !areQuorum(this, () => true) || this.hosts.some((one) => isEmpty(this.#listedBy(one)));
-  }
-
-  /**
-   * Makes the host join the cluster. If the host is running but is not a member, it is restarted, because a node reads
-   * its join plan only at startup.
-   */
-  join(host: SimulatedHost, plan: JoinPlan): void {
-    if (host.isUp && host.member?.isInitialized === true) return;
-    if (host.autopilot === undefined) {
-      if (host.isUp && !host.isJoining) this.crash(host, false);
-      host.joins = plan;
-    }
-    host.isSpare = false;
-    this.start(host);
-  }
-
-  /** Sends the node one request that contains all of `changes`. A probe records the result. */
-  changeMembers(host: SimulatedHost, changes: readonly ConfigurationChange[]): void {
-    const { history } = this.checks;
-    // Only a client's request is recorded as an operator's decision, which autopilot must not undo.
-    const changed: Promise<unknown> | undefined =
-      host.autopilot === undefined
-        ? host.running?.raft.changeMembers(changes)
-        : host.running?.store?.members.change(changes.flatMap(actionsOf));
-    if (changed === undefined) return;
-    const request = { process: host.process };
-    this.#requests.add(request);
-    changed
-      .finally(() => this.#requests.delete(request))
-      .then(
-        () => history.probe("membership changed on request"),
-        (error: unknown) => {
-          const own = ["INVALID_ARGUMENT", "MEMBERSHIP_CHANGE_REJECTED"] as const;
-          if (!acceptError(history, host.name, error, own)) return;
-          if (error.code === "MEMBERSHIP_CHANGE_REJECTED") history.probe("change refused");
-        },
-      );
-  }
-
-  /** Returns true if a request of one of `hosts` may still change the voters, although no log shows it yet. */
-  isChangeRequested(hosts: readonly SimulatedHost[] = this.hosts): boolean {
-    return [...this.#requests].some(({ process }) =>
-      hosts.some((host) => host.isUp && host.process === process),
-    );
-  }
-
-  copy(host: SimulatedHost): DirectoryCopy {
-    return host.directory.copy();
-  }
-
-  /** Copies the directory. Returns a function that kills the process and rolls the directory back to the copy. */
-  prepareRollback(host: SimulatedHost): () => void {
-    const copy = this.copy(host);
-    const { member } = host;
-    return () => {
-      if (host.member === member) this.rollBack(host, copy);
-    };
-  }
-
-  /** Returns true if all other nodes are running and have durably recorded the host's current boot count. */
-  isKnownToAll(host: SimulatedHost): boolean {
-    const { log } = host;
-    if (log === undefined) return false;
-    const member = `${log.identity.nodeId}.${log.identity.incarnation}` as MemberHistory["member"];
-    return this.hosts.every((other) => {
-      if (other === host) return true;
-      const isIdle = other.isUp && !other.isPaused && !other.directory.hasWriteInFlight;
-      return isIdle && (other.log?.peerWatermarks.get(member)?.bootCount ?? 0) >= log.bootCount;
-    });
-  }
-
-  /** Kills the process and replaces its directory with a copy of the directory of `other`. */
-  useDirectoryOf(host: SimulatedHost, other: SimulatedHost): void {
-    this.crash(host, false);
-    this.world.trace.note(host.name, `gets a copy of the directory of ${other.name}`);
-    host.directory = new SimulatedDirectory(this.#diskRandom);
-    host.directory.restore(other.directory.copy());
-  }
-
-  /** If the host has a foreign directory, kills the process and restores the host's own directory. */
-  restoreOwnDirectory(host: SimulatedHost): void {
-    if (!host.isForeign) return;
-    const isRefused = host.stopReason?.startsWith("WRONG_DIRECTORY") === true;
-    if (isRefused) this.checks.history.probe("another node's directory refused");
-    this.crash(host, false);
-    this.world.trace.note(host.name, "gets its own directory back");
-    host.restoreOwnDirectory();
-  }
-
-  rollBack(host: SimulatedHost, copy: DirectoryCopy): void {
-    this.crash(host, false);
-    this.world.trace.note(host.name, "directory rolled back to an older copy");
-    host.damage = "rolledBack";
-    host.directory.restore(copy);
-  }
-
-  /** Kills the process and deletes the batches in the range [`from`, `to`) from the host's directory. */
-  rot(host: SimulatedHost, from: number, to: number): void {
-    this.crash(host, false);
-    this.world.trace.note(host.name, `batches ${from} to ${to - 1} of ${host.directory.batchCount} are lost`);
-    host.damage = "rot";
-    host.directory.rot(from, to);
-  }
-
-  /** Kills the process and flips a bit in the host's newest snapshot, at byte `at` modulo the snapshot's length. */
-  rotSnapshot(host: SimulatedHost, at: number): void {
-    this.crash(host, false);
-    host.directory.snapshots.rotNewest(at);
-  }
-
-  /** Requests a leadership transfer to `target`, or to any node. A probe records the result. */
-  transfer(host: SimulatedHost, target: string | undefined): void {
-    const { history } = this.checks;
-    host.running?.raft.transferLeadership(target === undefined ? {} : { target }).then(
-      ({ leader }) => {
-        if (leader !== host.name) history.probe("leadership transferred");
-      },
-      (error: unknown) => {
-        acceptError(history, host.name, error, ["INVALID_ARGUMENT", "TRANSFER_FAILED"]);
-        history.probe("transfer failed");
-      },
-    );
   }
 
   #ended(host: SimulatedHost): void {

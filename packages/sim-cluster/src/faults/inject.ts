@@ -1,11 +1,22 @@
 import { type ConfigurationChange, isPending, type Member, membersOf, nodeIdOf } from "@quorate/raft";
 import type { SimulatedCluster } from "../cluster/cluster.ts";
+import {
+  isKnownToAll,
+  prepareRollback,
+  restoreOwnDirectory,
+  rotLog,
+  rotSnapshot,
+  useDirectoryOf,
+  wipeDirectory,
+} from "../cluster/damage.ts";
 import type { SimulatedHost } from "../cluster/host.ts";
 import { areQuorum, isRemoved } from "../cluster/membership.ts";
+import { changeMembers, isChangeRequested, joinCluster, requestTransfer } from "../cluster/requests.ts";
 import { setHanging } from "../environment/disk/stores.ts";
 import { addressOf } from "../environment/network/network.ts";
 import type { MemberPhase, SnapshotPhase } from "../invariants/history.ts";
 import type { IntervalKind } from "../viewer/browser/recording.ts";
+import { describePartition } from "./describe.ts";
 import type {
   ClockFault,
   DeploymentFault,
@@ -20,7 +31,6 @@ import type {
   ProcessFault,
   TransferFault,
 } from "./fault.ts";
-import { describePartition } from "./fault.ts";
 import { cutsBetween } from "./partitions.ts";
 
 export interface FaultContext {
@@ -258,7 +268,7 @@ export const diskInjectors: Injectors<DiskFault["kind"]> = {
     const host = cluster.host(node);
     const count = host.directory.batchCount;
     const first = Math.floor((count * from) / 1_000);
-    cluster.rot(host, first, Math.max(first + 1, Math.floor((count * to) / 1_000)));
+    rotLog(cluster, host, first, Math.max(first + 1, Math.floor((count * to) / 1_000)));
     restartAfter(context, host, forMs);
   },
 
@@ -266,14 +276,14 @@ export const diskInjectors: Injectors<DiskFault["kind"]> = {
     const { cluster } = context;
     const host = cluster.host(node);
     if (host.damage !== "none" || host.isForeign || !hasFallback(host)) return;
-    cluster.rotSnapshot(host, at);
+    rotSnapshot(cluster, host, at);
     restartAfter(context, host, forMs);
   },
 
   wipe(context, { node, forMs }) {
     const { cluster } = context;
     const host = cluster.host(node);
-    cluster.wipe(host);
+    wipeDirectory(cluster, host);
     restartAfter(context, host, forMs);
   },
 
@@ -302,11 +312,11 @@ export const diskInjectors: Injectors<DiskFault["kind"]> = {
     }
     // Skip the fault if `other` is itself using a copied directory, because that directory could belong to `host`.
     if (other.isForeign) return;
-    cluster.useDirectoryOf(host, other);
+    useDirectoryOf(cluster, host, other);
     cluster.start(host);
     context.hold(`foreignDisk ${node}`, forMs, (isForeign) => {
       if (isForeign) return;
-      cluster.restoreOwnDirectory(host);
+      restoreOwnDirectory(cluster, host);
       restartAfter(context, host, 0);
     });
   },
@@ -314,14 +324,14 @@ export const diskInjectors: Injectors<DiskFault["kind"]> = {
   olderDisk({ cluster, later }, { node, forMs }) {
     const host = cluster.host(node);
     if (host.damage !== "none" || host.isForeign || !host.isUp || host.directory.isEmpty) return;
-    const putBack = cluster.prepareRollback(host);
+    const putBack = prepareRollback(cluster, host);
     cluster.crash(host, false);
     cluster.start(host);
     later(forMs, () => {
       if (cluster.hosts.some(({ damage }) => damage !== "none") || !mayLose(cluster, host)) return;
       // A bootstrap needs every node.
       if (cluster.checks.history.commitIndex === 0) return;
-      if (!host.isUp || host.isForeign || !cluster.isKnownToAll(host)) return;
+      if (!host.isUp || host.isForeign || !isKnownToAll(cluster, host)) return;
       putBack();
       cluster.start(host);
     });
@@ -358,7 +368,7 @@ export const transferInjectors: Injectors<TransferFault["kind"]> = {
     for (let time = 0; time < times; time += 1) {
       later((forMs * time) / times, () => {
         const leader = cluster.leader();
-        if (leader !== undefined) cluster.transfer(leader, target === "" ? undefined : target);
+        if (leader !== undefined) requestTransfer(cluster, leader, target === "" ? undefined : target);
       });
     }
   },
@@ -377,7 +387,7 @@ export const memberInjectors: Injectors<MembershipFault["kind"]> = {
       return change === undefined ? [] : [change];
     });
     const leader = cluster.leader();
-    if (leader !== undefined && changes.length > 0) cluster.changeMembers(leader, changes);
+    if (leader !== undefined && changes.length > 0) changeMembers(cluster, leader, changes);
   },
 };
 
@@ -394,19 +404,19 @@ function begin(
     hold(`join ${host.name}`, forMs, (isWaiting) => {
       if (isWaiting || cluster.isLost) return;
       const mustBeEmpty = cluster.detectsRemoval || host.damage !== "none";
-      if (mustBeEmpty && isRemoved(cluster, host)) cluster.wipe(host);
-      cluster.join(host, { votes, replaces });
+      if (mustBeEmpty && isRemoved(cluster, host)) wipeDirectory(cluster, host);
+      joinCluster(cluster, host, { votes, replaces });
     });
   };
   switch (step.action) {
     case "rejoin":
       if (!mayLose(cluster, host)) return undefined;
-      cluster.wipe(host, { votes: true, replaces: undefined });
+      wipeDirectory(cluster, host, { votes: true, replaces: undefined });
       restartAfter(context, host, forMs);
       return undefined;
     case "rejoinAfterRefusal":
       if (!mayLose(cluster, host)) return undefined;
-      cluster.wipe(host, "bootstrap");
+      wipeDirectory(cluster, host, "bootstrap");
       cluster.start(host);
       joins(undefined);
       return undefined;
@@ -453,7 +463,7 @@ export const deploymentInjectors: Injectors<DeploymentFault["kind"]> = {
     const leader = cluster.leader();
     const id = memberNamed(cluster, fault.node);
     if (fault.removes && leader !== undefined && id !== undefined) {
-      cluster.changeMembers(leader, [{ kind: "remove", id }]);
+      changeMembers(cluster, leader, [{ kind: "remove", id }]);
       later(fault.forMs, replace);
     } else replace();
   },
@@ -472,7 +482,7 @@ function replaceHosts(
   const { unresolved } = cluster.world.network;
   for (const host of nodes.map((node) => cluster.host(node))) {
     cluster.crash(host, silent);
-    cluster.wipe(host);
+    wipeDirectory(cluster, host);
     restartAfter(context, host, forMs);
     if (unreachableMs === 0) continue;
     cluster.checks.history.probe("address works late");
@@ -488,7 +498,7 @@ function replaceHosts(
 /** Returns true if the intact hosts other than `host` form a quorum in every configuration that may be in force. */
 export function mayLose(cluster: SimulatedCluster, host: SimulatedHost): boolean {
   return (
-    !cluster.isChangeRequested() && areQuorum(cluster, (other) => other !== host && other.damage === "none")
+    !isChangeRequested(cluster) && areQuorum(cluster, (other) => other !== host && other.damage === "none")
   );
 }
 

@@ -2,11 +2,12 @@
 
 import type { Cancel } from "@quorate/base";
 import type { SimulatedCluster } from "../cluster/cluster.ts";
+import { restoreOwnDirectory } from "../cluster/damage.ts";
 import type { SimulatedHost } from "../cluster/host.ts";
 import { healthyDisk, setHanging } from "../environment/disk/stores.ts";
 import type { DeterministicRandom } from "../environment/random.ts";
+import { describeFault, faultLabel } from "./describe.ts";
 import type { Fault, FaultKind, ScheduledFault } from "./fault.ts";
-import { describeFault, faultLabel } from "./fault.ts";
 import { generateFault } from "./generate.ts";
 import type { FaultContext, Injectors } from "./inject.ts";
 import {
@@ -161,7 +162,7 @@ export class Nemesis {
     setHanging(diskProfile, false);
     const { hasFailed, hasSnapshotFailed } = diskProfile;
     Object.assign(diskProfile, healthyDisk(profile.meanDiskLatencyMs), { hasFailed, hasSnapshotFailed });
-    cluster.restoreOwnDirectory(host);
+    restoreOwnDirectory(cluster, host);
     if (Math.abs(host.clockRate - 1) > ordinaryDrift) host.setClockRate(1);
     host.process?.starve(0);
     for (const kind of ["noClients", "starved", "fullDisk"] as const) {

@@ -1,5 +1,6 @@
 /** In the healthy set, a dead client's lease passes to a waiter, and a live client keeps its lease. */
 
+import { requestTransfer } from "../../cluster/requests.ts";
 import type { DeterministicRandom } from "../../environment/random.ts";
 import { runFor, type Simulation } from "../../setup.ts";
 import type { LeaseCandidate } from "../../workloads/leaseCandidate.ts";
@@ -106,7 +107,7 @@ async function checkShortTerms(
     if (hosts.includes(leader) && canSpare(simulation, healthy, leader) && random.happens(0.5)) {
       cluster.crash(leader, false);
       cluster.start(leader);
-    } else if (others.length > 0) cluster.transfer(leader, random.pick(others).name);
+    } else if (others.length > 0) requestTransfer(cluster, leader, random.pick(others).name);
   }
   deadline.miss({
     invariant,

@@ -8,7 +8,7 @@ import type { SimulatedCluster } from "../../cluster/cluster.ts";
 import type { SimulatedHost } from "../../cluster/host.ts";
 import { areQuorum } from "../../cluster/membership.ts";
 import { runFor, type Simulation } from "../../setup.ts";
-import { StoreWorkload } from "../../workloads/kv/clients.ts";
+import { StoreWorkload } from "../../workloads/store.ts";
 import { healAll } from "./convergence.ts";
 import { Deadline, describeCluster } from "./deadline.ts";
 import { isExcused } from "./excuses.ts";
@@ -60,7 +60,7 @@ function isReported(cluster: SimulatedCluster): boolean {
 }
 
 /** Acquires a lease from the second cluster. Every token of the first cluster is one of its revisions. */
-async function checkTokens(simulation: Simulation, { oracle }: StoreWorkload): Promise<void> {
+async function checkTokens(simulation: Simulation, { keys: { oracle } }: StoreWorkload): Promise<void> {
   const { cluster, history, world } = simulation;
   const { revision } = oracle;
   const { withinMs } = new Deadline(simulation, allNodes(simulation));

@@ -1,7 +1,9 @@
 /** What the healed nodes have yet to do. These functions only look at the current state. */
+
 import { isJoint, isVoter, newestConfiguration, type RaftState } from "@quorate/raft";
 import type { SimulatedHost } from "../../cluster/host.ts";
 import { belongs, isDismissed } from "../../cluster/membership.ts";
+import { isChangeRequested } from "../../cluster/requests.ts";
 import type { InvariantName } from "../../invariants/names.ts";
 import type { Simulation } from "../../setup.ts";
 import { isExcused } from "./excuses.ts";
@@ -84,7 +86,7 @@ export function isSettled(simulation: Simulation, { hosts }: { readonly hosts: H
   if (state === undefined || hosts.some((host) => host.isJoining || mustRejoin(simulation, host))) {
     return false;
   }
-  if (cluster.isChangeRequested(hosts)) return false;
+  if (isChangeRequested(cluster, hosts)) return false;
   // A stopping voter may wait several seconds for a spare to take its vote.
   if ([...hosts, cluster.leader()].some((host) => host?.stopping !== undefined)) return false;
   const { index, configuration } = newestConfiguration(state.log);

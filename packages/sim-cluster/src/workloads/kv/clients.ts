@@ -6,8 +6,7 @@
 
 import { type ErrorCode, QuorateError } from "@quorate/base";
 import type { Cluster, CompactedError, ConflictError, Lease } from "@quorate/client";
-import { hashState, type StoreState } from "@quorate/kv/machine";
-import { type CommandResult, decodeBatch, type EntryResult } from "@quorate/protocol";
+import type { CommandResult } from "@quorate/protocol";
 import type { Entry } from "@quorate/raft";
 import type { SimulatedClient } from "../../cluster/client.ts";
 import type { SimulatedCluster } from "../../cluster/cluster.ts";
@@ -18,20 +17,10 @@ import type { DeterministicRandom } from "../../environment/random.ts";
 import { acceptError, fenceErrors } from "../../invariants/errors.ts";
 import { type ClientCall, ClientHistory } from "../clientHistory.ts";
 import { depart } from "../departure.ts";
-import { Features } from "../features/features.ts";
-import { LeaseClients } from "../lease/clients.ts";
-import { NodeClocks } from "../nodeClocks.ts";
-import { type ClientOperation, isLeaseOperation, type WorkloadName } from "../operation.ts";
-import { ReferenceStore } from "../referenceStore.ts";
+import type { ClientOperation } from "../operation.ts";
 import { type BatchAttempts, observeChannels, probeBatches } from "../sentFrames.ts";
 import { connectStoreClient } from "../storeClient.ts";
-import {
-  emptyStats,
-  type OperationStream,
-  outcomeOf,
-  type Workload,
-  type WorkloadStats,
-} from "../workload.ts";
+import { emptyStats, outcomeOf, type WorkloadStats } from "../workload.ts";
 import { deletionOf, StoreOracle } from "./oracle.ts";
 import { WatchChecker } from "./watchChecker.ts";
 
@@ -43,21 +32,6 @@ const historicalOneIn = 8;
 /** The share of put operations that become a burst: several writes in one turn, which the client sends as a batch. */
 const burstShare = 0.15;
 const watchTimeoutMs = 60_000;
-/**
- * The mean time between lease operations. It is much longer than the time between reads and writes, because the effect
- * of a lease operation can take a whole TTL to appear.
- */
-const meanLeaseGapMs = 120;
-const meanNodeCallGapMs = 20;
-
-/** See `Profile`. */
-interface StoreSettings {
-  readonly readShare: number;
-  readonly leaseClients?: number;
-  readonly nodeClients?: boolean;
-  readonly workloads?: readonly WorkloadName[];
-}
-
 interface StoreClient {
   readonly name: string;
   readonly process: SimulatedProcess;
@@ -80,7 +54,7 @@ interface WriteInfo extends RequestInfo {
   readonly fence?: Lease;
 }
 
-export class StoreWorkload implements Workload {
+export class KeyClients {
   readonly stats: WorkloadStats = emptyStats();
   readonly oracle: StoreOracle;
   readonly #cluster: SimulatedCluster;
@@ -103,26 +77,8 @@ export class StoreWorkload implements Workload {
   #clientsMade = 0;
   #lastSerial = 0;
   readonly #recorded = new ClientHistory();
-  readonly #reference: ReferenceStore;
-  readonly #clocks = new NodeClocks();
-  readonly #features: Features;
-  readonly leases: LeaseClients;
-  readonly streams: OperationStream[];
 
-  constructor(
-    cluster: SimulatedCluster,
-    { readShare, leaseClients = 0, nodeClients, workloads = [] }: StoreSettings,
-  ) {
-    this.#reference = new ReferenceStore(cluster.checks.history);
-    this.#features = new Features(cluster, this.#clocks, this.#reference.store);
-    this.streams = workloads.map((name) => this.#features.stream(name));
-    if (leaseClients > 0) {
-      this.streams.push({ name: "lease", meanGapMs: meanLeaseGapMs, generate: () => this.leases.generate() });
-    }
-    if (nodeClients) this.streams.push(nodeCalls(cluster));
-    this.leases = new LeaseClients(cluster, this.#clocks, leaseClients, (name, client, key, fence) => {
-      void this.#send(name, client, { kind: "put", key, fence });
-    });
+  constructor(cluster: SimulatedCluster, readShare: number) {
     this.#cluster = cluster;
     this.#generator = cluster.world.random("workload");
     this.#random = cluster.world.random("clients");
@@ -130,26 +86,11 @@ export class StoreWorkload implements Workload {
     this.#watching = cluster.world.random("watches");
     this.#bursting = cluster.world.random("bursts");
     this.oracle = new StoreOracle(cluster.checks.history);
-    cluster.checks.application.onFirst = (entry, result, state) => {
-      if (entry.kind !== "command") return;
-      const { batched } = result as EntryResult;
-      if (batched !== undefined) cluster.checks.history.probe("writes batched");
-      for (const [at, data] of ((batched && decodeBatch(entry.data)) ?? [entry.data]).entries()) {
-        this.#applied({ ...entry, data }, batched?.[at] ?? (result as CommandResult));
-      }
-      this.oracle.revisionIs((state as StoreState).revision);
-    };
   }
 
-  #applied(entry: Entry, result: CommandResult): void {
-    const { store } = this.#reference;
-    const logged = this.#reference.apply(entry, result);
+  applied(entry: Entry, result: CommandResult): void {
     const serial = this.oracle.applied(entry, result);
     if (serial !== undefined) this.#recorded.tookEffect(serial);
-    this.oracle.revisionIs(store.revision, result.kind === "done" ? logged?.command : undefined);
-    if (logged === undefined) return;
-    this.leases.oracle.applied(logged, store);
-    this.#features.applied(logged);
   }
 
   generate(): ClientOperation | undefined {
@@ -168,8 +109,6 @@ export class StoreWorkload implements Workload {
   }
 
   perform(operation: ClientOperation): void {
-    if (isLeaseOperation(operation)) this.leases.perform(operation);
-    if ("action" in operation) this.#features.perform(operation, this.#clientAt(operation.client));
     if (operation.kind === "read" || operation.kind === "write") this.#callAtNode(operation);
     if (operation.kind !== "get" && operation.kind !== "put" && operation.kind !== "leave") return;
     const place = operation.client;
@@ -178,12 +117,12 @@ export class StoreWorkload implements Workload {
       if (leaving !== undefined) this.leave(leaving, operation.graceful, operation.silent);
       return;
     }
-    const client = this.#clientAt(place);
+    const client = this.clientAt(place);
     const { key } = operation;
     const kind = operation.kind === "put" && operation.conditional ? "conditional" : "put";
     if (operation.kind === "get") void this.#get(client.name, client.cluster, { key, client });
     else if (this.#bursting.happens(burstShare)) void this.#burst(client, key);
-    else void this.#send(client.name, client.cluster, { kind, key, client });
+    else void this.send(client.name, client.cluster, { kind, key, client });
   }
 
   #callAtNode({ kind, node, timeoutMs }: Extract<ClientOperation, { node: string }>): void {
@@ -192,7 +131,7 @@ export class StoreWorkload implements Workload {
     if (store === undefined) return;
     const key = this.#random.pick(keys);
     if (kind === "read") void this.#get(node, store, { key, timeoutMs });
-    else void this.#send(node, store, { kind: "put", key, timeoutMs });
+    else void this.send(node, store, { kind: "put", key, timeoutMs });
   }
 
   /** Sends writes of mixed kinds in one turn. Some time out early, or are aborted before or after they are sent. */
@@ -206,7 +145,7 @@ export class StoreWorkload implements Workload {
     const calls = writes.map((write) => {
       const signal = random.happens(0.25) ? aborter.signal : undefined;
       const timeoutMs = random.happens(0.1) ? random.pick([1, 10, 100]) : undefined;
-      return this.#send(client.name, client.cluster, { ...write, client, signal, timeoutMs });
+      return this.send(client.name, client.cluster, { ...write, client, signal, timeoutMs });
     });
     if (random.happens(0.2)) aborter.abort("at once");
     else client.process.clock.after(random.pick([0, 5, 50, 200]), () => aborter.abort("later"));
@@ -216,18 +155,9 @@ export class StoreWorkload implements Workload {
     client.bursts -= 1;
   }
 
-  #clientAt(place: number): StoreClient {
+  clientAt(place: number): StoreClient {
     this.#clients[place] ??= this.connect();
     return this.#clients[place];
-  }
-
-  finish(): ReadonlySet<WorkloadName> {
-    return this.#features.finish();
-  }
-
-  afterEvent(): void {
-    this.#clocks.afterEvent(this.#cluster);
-    this.leases.oracle.afterEvent();
   }
 
   write(host: SimulatedHost, timeoutMs: number): Promise<boolean> {
@@ -235,7 +165,7 @@ export class StoreWorkload implements Workload {
     if (store === undefined) return Promise.resolve(false);
     const key = this.#random.pick(keys);
     const kind = this.#random.happens(0.2) ? "conditional" : "put";
-    return this.#send(host.name, store, { kind, key, timeoutMs });
+    return this.send(host.name, store, { kind, key, timeoutMs });
   }
 
   read(host: SimulatedHost, timeoutMs: number): Promise<boolean> {
@@ -244,29 +174,15 @@ export class StoreWorkload implements Workload {
     return this.#get(host.name, store, { key: this.#random.pick(keys), timeoutMs });
   }
 
-  takesWrites(): boolean {
-    return true;
-  }
-
   checkFinalState(host: SimulatedHost): void {
     const pairs = host.running?.store?.host.store.pairs;
     const revisions = new Map<string, number>();
     for (const { key, modRevision } of pairs?.records() ?? []) revisions.set(key, modRevision);
     this.oracle.checkFinalState(pairs === undefined ? undefined : revisions);
-    this.#cluster.checks.history.require(
-      host.running?.digest() === hashState(this.#reference.store),
-      "replica equality",
-      () => `${host.name} ends in another state than a store that applied each command alone`,
-    );
   }
 
   checkHistory(): number {
     return this.#recorded.check(this.#cluster.checks.history);
-  }
-
-  /** Closes all clients without waiting. */
-  closeAll(): void {
-    for (const client of this.#clients.splice(0)) void client?.cluster.close();
   }
 
   connect(sessionTtlMs: number = 3_000): StoreClient {
@@ -359,7 +275,7 @@ export class StoreWorkload implements Workload {
     }
   }
 
-  async #send(name: string, cluster: Cluster, write: WriteInfo): Promise<boolean> {
+  async send(name: string, cluster: Cluster, write: WriteInfo): Promise<boolean> {
     const { kind, key, client } = write;
     const serial = kind === "delete" ? deletionOf(key) : ++this.#lastSerial;
     this.oracle.begins(key, serial);
@@ -486,16 +402,6 @@ export class StoreWorkload implements Workload {
       return false;
     }
   }
-}
-
-function nodeCalls({ hosts, world }: SimulatedCluster): OperationStream {
-  const random = world.random("node clients");
-  const generate = (): ClientOperation => ({
-    kind: random.pick(["read", "write"] as const),
-    node: random.pick(hosts).name,
-    timeoutMs: 300,
-  });
-  return { name: "node clients", meanGapMs: meanNodeCallGapMs, generate };
 }
 
 function isCompacted(error: QuorateError): error is CompactedError {
