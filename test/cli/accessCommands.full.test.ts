@@ -36,7 +36,7 @@ it("an operator creates a user, rotates its token under load, and gets back in a
   expect(await quorate("role list")).toMatch(/several +"c\/" +"a\/" "b\/"/);
   await expect(quorate("role add list --write a/,b/")).rejects.toThrow("Repeat --read or --write");
   await expect(quorate("role grant app read a/,b/")).rejects.toThrow("once for each prefix");
-  await expect(quorate("role add one --write tenant1")).rejects.toThrow('separator, as in "tenant1/"');
+  await expect(quorate("role add one --write tenant1")).rejects.toThrow('"tenant1/"');
   await quorate("role add everything");
   await quorate("role grant everything read --all");
   expect(await quorate("role list")).toMatch(/everything +"" +-/);

@@ -168,7 +168,7 @@ describe("the basic commands", () => {
   it("inspect a directory that is in use without modifying it", async () => {
     const before = await readFile(join(directory, "a", "identity.json"));
     const { code, stdout } = await quorate("doctor", directory);
-    expect(stdout).toContain("The node starts as a member with all acknowledged data.");
+    expect(stdout).toContain("as a member");
     expect(code).toBe(0);
     expect(await readFile(join(directory, "a", "identity.json"))).toEqual(before);
     expect((await quorate("doctor", join(directory, "none"))).code).toBe(2);

@@ -15,6 +15,8 @@ import { runRebuild } from "../../packages/cli/src/commands/maintenance.ts";
 import { commandGroup } from "../harness/cliCommands.ts";
 import { filesEnding, fingerprint, flipByte, temporaryDirectory } from "../harness/temporaryDirectory.ts";
 
+const onlyForStores = "does not apply";
+
 const runSnapshot = commandGroup("snapshot");
 
 const patiently = { timeout: 30_000, interval: 10 };
@@ -95,7 +97,7 @@ it.each([true, false])("rebuilds a survivor, and keeps its machine (snapshot: %s
   const risks = await runRebuild([old.dataDir], {}).catch(String);
   expect(risks).toContain("whose members are a, b");
   expect(risks).not.toMatch(storeWords);
-  await expect(rebuild(old.dataDir, { "skip-grace-period": true })).rejects.toThrow("does not apply");
+  await expect(rebuild(old.dataDir, { "skip-grace-period": true })).rejects.toThrow(onlyForStores);
   expect(fingerprint(old.dataDir) === before).toBe(true);
 
   expect(await rebuild(old.dataDir)).toContain("changeMembers()");
@@ -121,7 +123,7 @@ it.each([true, false])("restores the backup of a running node (snapshot: %s)", a
   await old.node.close();
 
   await expect(restore(file, old.dataDir, old)).rejects.toThrow("is not empty");
-  await expect(restore(file, dataDir, old, { "min-revision": "1" })).rejects.toThrow("does not apply");
+  await expect(restore(file, dataDir, old, { "min-revision": "1" })).rejects.toThrow(onlyForStores);
   expect(await restore(file, dataDir, old)).toContain("startNode()");
   const a = await start("a", dataDir, old.peers);
   await a.propose("f");

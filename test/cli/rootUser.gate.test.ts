@@ -16,6 +16,8 @@ import { commandGroup } from "../harness/cliCommands.ts";
 import { quorate, quorateCommand } from "../harness/real/nodeProcess.ts";
 import { fingerprint, temporaryDirectory } from "../harness/temporaryDirectory.ts";
 
+const isShared = "is writable by other users";
+
 const runSnapshot = commandGroup("snapshot");
 
 const owner = 1234;
@@ -116,14 +118,14 @@ it.each([
   lchownSync(dataDir, 0, gid);
   chmodSync(dataDir, mode);
   const { stderr } = await quorate("rebuild", dataDir, "--confirm", "a");
-  expect(stderr).toContain("is writable by other users");
+  expect(stderr).toContain(isShared);
 });
 
 it("refuses a new directory in a sticky folder, where another user could create it first", async () => {
   const folder = temporaryDirectory();
   chmodSync(folder, 0o1777);
   const { stderr } = await restore(await backup(), `${folder}/data`);
-  expect(stderr).toContain("is writable by other users");
+  expect(stderr).toContain(isShared);
   expect(existsSync(`${folder}/data`)).toBe(false);
 });
 

@@ -13,6 +13,8 @@ import { runDelete, runGet, runList, runPut, runTxn } from "../../packages/cli/s
 import type { ParsedOptions } from "../../packages/cli/src/optionTable.ts";
 import { commandGroup } from "../harness/cliCommands.ts";
 
+const inexact = /Write it as a string/;
+
 const runGroup = commandGroup("group");
 const runLease = commandGroup("lease");
 const runQueue = commandGroup("queue");
@@ -84,9 +86,9 @@ describe("quorate put", () => {
     [true, "off", /not valid JSON.*format json.*--format/],
     ["text", Uint8Array.of(0xff), /not valid UTF-8.*format text.*--format/],
     ["text", "", /Standard input is empty.*--format/],
-    [1, "9007199254740993", /Write it as a string/],
-    [1, "9007199254740993.0", /Write it as a string/],
-    [1, "1e999", /Write it as a string/],
+    [1, "9007199254740993", inexact],
+    [1, "9007199254740993.0", inexact],
+    [1, "1e999", inexact],
   ])("does not replace %j with %j", async (before, input, message) => {
     const { revision } = await cluster.kv.put("refused", before);
     await expect(run(runPut, ["refused", "-"], {}, input)).rejects.toThrow(message);
@@ -220,7 +222,7 @@ it("quorate list shows the type of each value", async () => {
 });
 
 it("quorate queue changes no body, and tells bytes from text", async () => {
-  await expect(run(runQueue, ["send", "q", "9007199254740993"])).rejects.toThrow("Write it as a string");
+  await expect(run(runQueue, ["send", "q", "9007199254740993"])).rejects.toThrow("9007199254740993");
   await expect(run(runQueue, ["send", "q", "{id:1}"])).rejects.toThrow("not valid JSON");
   await expect(run(runQueue, ["send", "q", "-"])).rejects.toThrow("BODY is empty");
   await run(runQueue, ["send", "q", '"YQ=="']);

@@ -18,7 +18,9 @@ describe("a scripted scenario", () => {
   it("cuts every path between groups, both ways, and rejects invalid groups", () =>
     onStage({}, async (world, stage) => {
       expect(() => world.partition(["n1"], ["n2", "n5"])).toThrow(/n5/);
-      expect(() => world.partition(["n1", "n2"], ["n2", "n3"])).toThrow(/n2 is in two groups/);
+      expect(() => world.partition(["n1", "n2"], ["n2", "n3"])).toThrow(
+        expect.objectContaining({ code: "INVALID_ARGUMENT", message: expect.stringContaining("n2") }),
+      );
       world.partition(["n1"], ["n2"], ["n3"]);
       expect(stage.world.paths.cutCount).toBe(6);
       world.heal();

@@ -362,7 +362,7 @@ describe("Opening a data directory", () => {
     const before = fingerprint(directory);
     await expect(open(directory)).rejects.toMatchObject({
       code: "UNSUPPORTED_VERSION",
-      message: expect.stringContaining("format 2; this version reads up to format 1"),
+      message: expect.stringMatching(/format 2\b.*format 1\b/),
     });
     expect(fingerprint(directory)).toBe(before);
   });

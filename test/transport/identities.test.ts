@@ -30,6 +30,10 @@ import { authority, certificate, key } from "./certificates.ts";
 import { until } from "./harness.ts";
 import { closeAll, dialled, dialOptions, failure, listen, open, secret, side } from "./tcp.ts";
 
+const plainAddress = /not a wss:/;
+
+const refusedCertificate = /does not accept the certificate/;
+
 const runCert = commandGroup("cert");
 
 let dir = "";
@@ -114,7 +118,7 @@ describe("a listener with mutual TLS", () => {
     expect(await attempt({ token: "t" })).toEqual({ kind: "token", token: "t" });
     expect(await attempt({})).toMatch(/requires authentication/);
     expect(await attempt({ tls: { cert: certificate, key, ca: read("ca.crt") } })).toMatch(
-      /does not accept the certificate/,
+      refusedCertificate,
     );
   });
 
@@ -200,7 +204,7 @@ describe("a dialler with TLS", () => {
       { tls: pemOf("node-b"), secret },
     ]) {
       expect((await failure(dialled(websocketNetwork(options), listener.address))).message).toMatch(
-        /not a wss:/,
+        plainAddress,
       );
     }
     expect(helloCount()).toBe(0);
@@ -209,7 +213,7 @@ describe("a dialler with TLS", () => {
   it("does not send a token to a plain member if it reached the cluster through a TLS proxy", async () => {
     const { listener, helloCount } = await listen();
     const network = websocketNetwork({ token: "t", expectsTls: true });
-    await expect(dialled(network, listener.address)).rejects.toThrow(/not a wss:/);
+    await expect(dialled(network, listener.address)).rejects.toThrow(plainAddress);
     expect(helloCount()).toBe(0);
   });
 });
@@ -303,9 +307,7 @@ describe("rotation", () => {
     idle.write("GET /x HTTP/1.0\r\n\r\n");
     expect(await received).toBe("");
     await until(() => old.ends.length > 0 && outgoing.ends.length > 0, "the end of the old connections");
-    expect(await attempt({ tls: { ...stolen, ca: read("ca.crt") } })).toMatch(
-      /does not accept the certificate/,
-    );
+    expect(await attempt({ tls: { ...stolen, ca: read("ca.crt") } })).toMatch(refusedCertificate);
     expect(renewed.ends).toEqual([]);
   });
 

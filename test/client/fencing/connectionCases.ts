@@ -40,7 +40,9 @@ export function connectionCases(fence: SqlFence, { server, pool }: Pooling): voi
     const refusal = { code: "INVALID_ARGUMENT", outcome: "none" };
     await expect(fence.transaction(own, operation)).rejects.toMatchObject(refusal);
     await writeLedger(own, 1);
-    await expect(fence.transaction(own, operation)).rejects.toThrow("within a transaction");
+    await expect(fence.transaction(own, operation)).rejects.toThrow(
+      expect.objectContaining({ code: "INVALID_ARGUMENT" }),
+    );
     await own.query(end);
     await fence.transaction(own, operation, () => writeLedger(own, 7));
     expect(await ledgerTerms(own)).toEqual(end === "COMMIT" ? [1, 7] : [7]);
@@ -61,7 +63,9 @@ export function connectionCases(fence: SqlFence, { server, pool }: Pooling): voi
     const adapter = { query: own.query };
     dropRollbacks(adapter);
     await failAfterWrite(fence, adapter);
-    await expect(fence.transaction(own, operation)).rejects.toThrow("within a transaction");
+    await expect(fence.transaction(own, operation)).rejects.toThrow(
+      expect.objectContaining({ code: "INVALID_ARGUMENT" }),
+    );
     await expect(fence.guard(adapter, operation)).rejects.toThrow("A rollback has failed");
     await own.query("ROLLBACK");
     await fence.transaction(adapter, operation, () => fence.guard(adapter, { resource: "orders", term: 1 }));

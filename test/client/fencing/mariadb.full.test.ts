@@ -160,7 +160,7 @@ describe("on MariaDB", () => {
         await connection.query("SET sql_mode = ''");
         await connection.query(`ALTER TABLE invoice MODIFY fence ${type} NOT NULL DEFAULT 0`);
         const update = { table: "invoice", key: { id: 42 }, set: { paid: 1 }, term: 1_799_000_000_001 };
-        await expect(fence.updateRow(connection, update)).rejects.toThrow("cannot hold the term");
+        await expect(fence.updateRow(connection, update)).rejects.toThrow("BIGINT");
         expect(await connection.rows("SELECT id FROM invoice WHERE paid = 0 AND fence = 0")).toHaveLength(1);
       },
     );

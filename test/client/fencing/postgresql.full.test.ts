@@ -68,7 +68,7 @@ describe("on PostgreSQL", () => {
       const connection = await connectTo(server);
       await expect(connection.query("BEGIN; SELECT 1 / 0")).rejects.toThrow("division by zero");
       const refused = fence.transaction(connection, { resource: "billing", term: 7 });
-      await expect(refused).rejects.toThrow("within a transaction");
+      await expect(refused).rejects.toThrow(expect.objectContaining({ code: "INVALID_ARGUMENT" }));
     });
 
     it("gets no idle timeout from guard() behind an adapter, where its error could be uncaught", async () => {

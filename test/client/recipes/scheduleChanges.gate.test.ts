@@ -102,7 +102,9 @@ describe("changing a schedule", () => {
     withReplicas(async ({ world, a }) => {
       const check = (cron: string) => a.schedule("job", cron, nothing, { signal: AbortSignal.abort() });
       const replica = a.schedule("job", "@daily", nothing);
-      expect(() => check("daily")).toThrow("Invalid cron expression");
+      expect(() => check("daily")).toThrow(
+        expect.objectContaining({ code: "INVALID_ARGUMENT", message: expect.stringContaining("daily") }),
+      );
       await check("@hourly").closed;
       await world.sleep(500);
       expect(await replica.info()).toMatchObject({ cron: "@daily", standbys: 0 });

@@ -3,6 +3,8 @@ import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { itUnderFaults } from "../../harness/simulated/recipes.ts";
 
+const forgotten = "no longer tells";
+
 const startMs = Date.parse("2030-06-01T00:00:00Z");
 const minuteMs = 60_000;
 const nothing = (): void => {};
@@ -186,7 +188,7 @@ describe("a retry", () => {
     await job.cluster.kv.deleteRange({ prefix: "quorate/run/" });
     await schedule.retry(idOf(1), { wait: true });
     expect(job.calls.at(-1)).toMatchObject({ id: idOf(1), checkpoint: "half" });
-    await expect(schedule.trigger({ scheduledMs: timeOf(2) })).rejects.toThrow("no longer tells");
+    await expect(schedule.trigger({ scheduledMs: timeOf(2) })).rejects.toThrow(forgotten);
   });
 
   test("works while the store is full", async (job) => {
@@ -293,7 +295,7 @@ describe("a backfill", () => {
     const schedule = job.start({ historyLimit: 2 });
     expect(await schedule.trigger({ scheduledMs: timeOf(-5), wait: true })).toMatchObject({ id: idOf(-5) });
     await job.reach(1, 2, 3);
-    await expect(schedule.trigger({ scheduledMs: timeOf(1) })).rejects.toThrow("no longer tells");
+    await expect(schedule.trigger({ scheduledMs: timeOf(1) })).rejects.toThrow(forgotten);
     expect(await schedule.trigger({ scheduledMs: timeOf(1), force: true })).toBe(idOf(1));
   });
 

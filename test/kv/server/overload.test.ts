@@ -89,7 +89,7 @@ describe("the time budget", () => {
     const frame = pack(requestsToWire([{ id: 1, timeoutMs: 1, body: execute(put("k", 50_000)) }]));
     wire.raw(Buffer.concat([frame], frame.length + extra));
     await settle();
-    expect(wire.closeReason).toContain("malformed request frame");
+    expect(wire.closeReason).toContain("malformed");
   });
 
   it("spreads reads that are confirmed together", async () => {

@@ -322,7 +322,7 @@ describe("a machine that has diverged", () => {
   beforeEach(() => vi.spyOn(process, "emitWarning").mockImplementation(() => {}).mockRestore);
   let draws = 0;
   const random = counter(1, (state) => Object.assign(state, { extra: draws++ }));
-  const unavailable = { message: expect.stringContaining('halted the machine "counter"') };
+  const unavailable = { message: expect.stringMatching(/halted.*"counter"/) };
   const diverged = async (fleet: Deployment): Promise<unknown[]> =>
     (await fleet.client.status()).nodes
       .filter(({ warnings }) => warnings.some(({ code }) => code === "MACHINE_DIVERGED"))

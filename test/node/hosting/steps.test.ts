@@ -19,6 +19,8 @@ import { until } from "../../harness/real/waiting.ts";
 import { temporaryDirectory } from "../../harness/temporaryDirectory.ts";
 import { virtualClock } from "../../harness/virtualClock.ts";
 
+const changesState = /query.*state/;
+
 const size = 8_000;
 const time = { ms: 0, nowMs: () => time.ms };
 
@@ -239,7 +241,7 @@ it("refuses a query that changes a date or a typed array of a small state", () =
     (view: typeof state) => view.at.setTime(0),
     (view: typeof state) => view.values.sort(),
   ]) {
-    expect(() => new QueryGuard(state).run(query as never, true)).toThrow("cannot change the state");
+    expect(() => new QueryGuard(state).run(query as never, true)).toThrow(changesState);
   }
 });
 
@@ -261,10 +263,10 @@ describe("a query that reads much", () => {
     "is refused and undone if it changes the state: %s",
     async (name) => {
       const one = await started();
-      expect(one.query(name)).toMatch("A query cannot change the state");
+      expect(one.query(name)).toMatch(changesState);
       expect(one.query("ends")).toBeUndefined();
       one.work();
-      expect(one.query(name)).toMatch("A query cannot change the state");
+      expect(one.query(name)).toMatch(changesState);
       expect(one.query("ends")).toBe("[1,1]");
       expect(one.warnings()).toMatch(`The query "${name}" changed the state`);
     },

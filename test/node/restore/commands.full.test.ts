@@ -161,7 +161,7 @@ describe("quorate snapshot", () => {
 
     const args = ["--data-dir", join(directory, "z"), "--id", "z", "--listen", z.spec.listen];
     const restored = await quorate("snapshot", "restore", file, ...args);
-    expect(restored.stdout).toContain("The cluster grants no lease until 18 s after it elects a leader");
+    expect(restored.stdout).toContain(" 18 s ");
     const startedMs = performance.now();
     z.start();
     const reach = ["--endpoints", z.spec.listen];

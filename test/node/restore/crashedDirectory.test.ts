@@ -16,6 +16,8 @@ import { copyOf, fingerprint, temporaryDirectory } from "../../harness/temporary
 import { anonymous, put } from "../../kv/machine/harness/log.ts";
 import { bootstrapRecordOf, entry, nodeA, persist } from "../../storage/builders.ts";
 
+const mayHaveLost = "may have lost later entries";
+
 const keys = ["a", "b", "c", "d"];
 
 /** The first key is in the database. The others are in slots 2 to 7. */
@@ -54,7 +56,7 @@ it.each<[string, (path: string) => void, string]>([
     (path) => writeFileSync(path, readFileSync(path).fill(0, 4 * 4096, 6 * 4096)),
     "entries after 2 were lost",
   ],
-  ["is truncated", (path) => truncateSync(path, 4 * 4096), "may have lost later entries"],
+  ["is truncated", (path) => truncateSync(path, 4 * 4096), mayHaveLost],
 ])("refuses a backup if the journal %s, and rebuilds what is left", async (_, damage, risk) => {
   const directory = await crashedDirectory();
   damage(join(directory, "superblock"));
@@ -69,9 +71,7 @@ it.each<[string, (path: string) => void, string[]]>([
 ])("rebuilds a directory with %s, and lists the risk", async (_, damage, left) => {
   const directory = await crashedDirectory();
   damage(join(directory, "superblock"));
-  expect(formatRebuildRisks(await readDirectoryStore(directory)).join()).toContain(
-    "may have lost later entries",
-  );
+  expect(formatRebuildRisks(await readDirectoryStore(directory)).join()).toContain(mayHaveLost);
   expect(await keysAfterRebuild(directory)).toEqual(left);
 });
 

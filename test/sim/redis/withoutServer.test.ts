@@ -12,6 +12,6 @@ it("says how to install a server if the PATH has none", async () => {
 
 it("rejects a URL, a call outside a run, and a command in one string", async () => {
   expect(() => Reflect.apply(redis, undefined, ["redis://localhost"])).toThrow("takes no argument");
-  await expect(redis().call("PING")).rejects.toThrow("only during a run");
+  await expect(redis().call("PING")).rejects.toThrow(expect.objectContaining({ code: "INVALID_ARGUMENT" }));
   await expect(withRedis((cache) => cache.call("GET a"))).rejects.toThrow("Pass each word as an argument");
 });

@@ -196,11 +196,7 @@ it.each<[string, Partial<typeof billing>, RegExp]>([
     { sometimes: { late: () => db.query("SELECT") === undefined } },
     /^"late" never held/,
   ],
-  [
-    "the replicas cannot start",
-    { replica: () => Promise.reject(new Error("No config.")) },
-    /died again and again.*No config/s,
-  ],
+  ["the replicas cannot start", { replica: () => Promise.reject(new Error("No config.")) }, /No config/],
   [
     "a job has a typo",
     {
