@@ -33,7 +33,7 @@ import { grantToWaiters } from "./leaseWaiters.ts";
 import { setLimits } from "./limits.ts";
 import { maintenanceHandlers } from "./maintenance.ts";
 import { queueHandlers } from "./queue/handlers.ts";
-import { currentTermOf, holdsLease } from "./reads.ts";
+import { currentTermOf } from "./reads.ts";
 import { endDeadSessions, sessionHandlers } from "./sessions.ts";
 import {
   type AppliedEntry,
@@ -43,6 +43,7 @@ import {
   type EndedGrant,
   finish,
   type Handlers,
+  holdsLease,
   type StoreState,
 } from "./state.ts";
 import { runTransaction } from "./transaction.ts";

@@ -34,6 +34,7 @@ export {
   smallImageBytes,
 } from "./hostedState.ts";
 export { hasTimerBacklog, outageReading } from "./keyExpiry.ts";
+export { getPair, type ListedPairs, type ListSpan, listPairs } from "./keyReads.ts";
 export { canGrant } from "./leaseWaiters.ts";
 export { bytesOfNamespace, isNearlyFull, quotaWarning, warningShare } from "./limits.ts";
 export { type Change, type History, type RevisionRecord, recordAfter } from "./mvcc/history.ts";
@@ -60,16 +61,11 @@ export {
 export {
   currentTermOf,
   getLease,
-  getPair,
   grantHistoryOf,
-  holdsLease,
   isAlive,
-  type ListedPairs,
-  type ListSpan,
   leaseSetOf,
   listCandidates,
   listLeases,
-  listPairs,
   listSessions,
   revision,
   sessions,
@@ -90,6 +86,7 @@ export {
   type EndedGrant,
   finish,
   grantOf,
+  holdsLease,
   type LeaseState,
   type SessionState,
   type StoreState,

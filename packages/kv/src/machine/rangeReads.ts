@@ -14,11 +14,11 @@ import {
   type RangeQuery,
   type Selection,
 } from "@quorate/protocol";
+import { type ListedPairs, pageOf } from "./keyReads.ts";
 import { growthAfter, replacedAfter } from "./mvcc/changeIndex.ts";
 import { changesAfter, historyView } from "./mvcc/history.ts";
 import { byteOrder, type PairRecord } from "./mvcc/pairRecord.ts";
 import { createOrderedMap, type OrderedMap } from "./orderedMap.ts";
-import { type ListedPairs, pageOf } from "./reads.ts";
 import type { StoreState } from "./state.ts";
 
 export type RevisionStatus =

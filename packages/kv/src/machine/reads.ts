@@ -1,72 +1,24 @@
-/**
- * Read-only queries on the state. Returned values point into the store's own buffers, so do not modify them. A
- * reference to a value keeps its whole buffer in memory.
- */
+/** Read-only queries on sessions and leases. The results share buffers with the store, so do not modify them. */
 import {
   type ByteString,
   type CandidateReport,
   type KeyRange,
-  type LeaseRef,
   type LeaseReport,
   type LeaseSet,
-  maxPageBytes,
   type PastGrant,
   pairOverheadBytes,
   type SessionLease,
   type SessionReport,
-  type StoredKeyValue,
 } from "@quorate/protocol";
 import { userById } from "./access/forbidden.ts";
 import { leaseOf } from "./leaseWaiters.ts";
-import { type PairRecord, pairOf } from "./mvcc/pairRecord.ts";
-import { type Acquisition, grantOf, type LeaseState, type SessionState, type StoreState } from "./state.ts";
-
-export interface ListSpan {
-  /** The maximum number of pairs, at least 1. */
-  readonly limit: number;
-  readonly reverse: boolean;
-  /** If true, the returned pairs have empty values. */
-  readonly keysOnly: boolean;
-  /** The size limit of the page. A page can exceed the limit only if it has a single pair. Default: `maxPageBytes`. */
-  readonly maxBytes?: number;
-}
-
-export interface ListedPairs {
-  readonly pairs: readonly StoredKeyValue[];
-  /** Whether the range has more pairs after this page. */
-  readonly more: boolean;
-}
+import type { Acquisition, LeaseState, SessionState, StoreState } from "./state.ts";
 
 const noBytes = new Uint8Array(0);
 
 /** Returns the store revision, which is 0 for a new store. */
 export function revision(state: StoreState): number {
   return state.revision;
-}
-
-export function getPair(state: StoreState, key: ByteString): StoredKeyValue | undefined {
-  return state.pairs.get(key);
-}
-
-/**
- * Returns a page in byte order of the keys. The next page starts at `keyAfter(lastKey)`. For a reverse listing, the
- * range of the next page ends before `lastKey`.
- */
-export function listPairs(state: StoreState, range: KeyRange, span: ListSpan): ListedPairs {
-  return pageOf(state.pairs.records(range, span.reverse), span);
-}
-
-/** Takes pairs from `all` until the page is full. */
-export function pageOf(all: Iterable<PairRecord>, span: ListSpan): ListedPairs {
-  const maxBytes = span.maxBytes ?? maxPageBytes;
-  const pairs: StoredKeyValue[] = [];
-  let bytes = 0;
-  for (const pair of all) {
-    bytes += pairOverheadBytes + pair.key.length + (span.keysOnly ? 0 : pair.value.length);
-    if (pairs.length >= span.limit || (bytes > maxBytes && pairs.length > 0)) return { pairs, more: true };
-    pairs.push(pairOf(pair, span.keysOnly ? noBytes : undefined));
-  }
-  return { pairs, more: false };
 }
 
 export function isAlive(state: StoreState, session: number): boolean {
@@ -108,11 +60,6 @@ function reportOf(
     if (holder === "") holder = acquisition.holder;
   }
   return { session, ttlMs, idleMs, held, waiting: acquisitions.size - held, keys: keys.size, holder, user };
-}
-
-/** The check for a fenced write: returns whether the grant with this term is current and claimed. */
-export function holdsLease(state: StoreState, { name, term }: LeaseRef): boolean {
-  return grantOf(state.leases.get(name), term)?.claimed === true;
 }
 
 /** Returns the term of the newest current grant, or 0 if there is none. */

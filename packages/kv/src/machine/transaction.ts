@@ -49,8 +49,7 @@ import { changesAfter } from "./mvcc/history.ts";
 import { byteOrder, bytesOfPair, bytesOfValue, type PairRecord, pairOf } from "./mvcc/pairRecord.ts";
 import { createKeyMap, type OrderedMap } from "./orderedMap.ts";
 import { type Meter, readRange, revisionStatus, visitsFor } from "./rangeReads.ts";
-import { holdsLease } from "./reads.ts";
-import { type ApplyContext, finish, rejected, type StoreState } from "./state.ts";
+import { type ApplyContext, finish, holdsLease, rejected, type StoreState } from "./state.ts";
 
 type SimpleOp = Exclude<TransactionOp, Transaction>;
 
