@@ -16,82 +16,29 @@ export type { SimulatedProcess } from "./environment/process.ts";
 export { errorMessage } from "./environment/trace.ts";
 export type { World } from "./environment/world.ts";
 export { describeFault, faultLabel } from "./faults/describe.ts";
-export {
-  deploymentKinds,
-  type Fault,
-  type FaultKind,
-  faultKinds,
-  type RandomFault,
-  replacementKinds,
-  type ScriptedFault,
-  timedKinds,
-} from "./faults/fault.ts";
+export * from "./faults/fault.ts";
 export { cutsExcept } from "./faults/partitions.ts";
-export {
-  faultWeights,
-  healthyProfile,
-  namedProfiles,
-  type Profile,
-  type ProfileName,
-  profileNames,
-  resolveProfile,
-  settingsOf,
-  withoutKinds,
-} from "./faults/profile.ts";
+export * from "./faults/profile.ts";
 export { acceptError } from "./invariants/errors.ts";
 export type { History, Violation } from "./invariants/history.ts";
 export type { InvariantName } from "./invariants/names.ts";
 export { invariants } from "./invariants/names.ts";
-export type {
-  AnyDefinitionUnderTest,
-  AnyMachineUnderTest,
-  AppliedCommand,
-  DefinitionUnderTest,
-  MachineStart,
-  MachineUnderTest,
-} from "./machineUnderTest.ts";
+export type * from "./machineUnderTest.ts";
 export { type MinimizeOptions, minimize } from "./minimize/minimize.ts";
 export { cutAfter } from "./minimize/shrink.ts";
-export {
-  positive,
-  profileOrName,
-  type ReplayOptions,
-  type SimulationOptions,
-  type WorldOptions,
-} from "./options.ts";
+export * from "./options.ts";
 export { haveLeader } from "./phases/liveness/pending.ts";
 export { Recorder, type RecorderOptions, RunRecorder } from "./recorder.ts";
 export { minSeedsForProbes, requiredProbes, requiredProbesFor } from "./requiredProbes.ts";
 export { faultSchema, partialLink, readSchedule, writeSchedule } from "./schedule/json.ts";
 export { partitionSchedule, type ScriptedPartition, type Topology } from "./schedule/partition.ts";
-export {
-  type Layer,
-  layers,
-  nodeCount,
-  type Schedule,
-  scheduleVersion,
-  seed,
-  sizeOf,
-} from "./schedule/schedule.ts";
+export * from "./schedule/schedule.ts";
 export { openStage, runFor, type Stage } from "./setup.ts";
-export {
-  assertNoViolation,
-  resolveSettings,
-  runPhases,
-  type SimulationResult,
-  simulate,
-  violationError,
-} from "./simulate.ts";
+export * from "./simulate.ts";
 export type { Narrator } from "./story.ts";
 export { type RunSummary, summarize } from "./summary.ts";
 export type { RecordedStep, RunRecording } from "./viewer/browser/recording.ts";
 export { renderPage } from "./viewer/renderPage.ts";
 export type { ClientOperation, ScheduledOperation } from "./workloads/operation.ts";
 export { abortAfter, readAt } from "./workloads/raft/reads.ts";
-export {
-  emptyStats,
-  outcomeOf,
-  type Workload,
-  type WorkloadEvent,
-  type WorkloadStats,
-} from "./workloads/workload.ts";
+export * from "./workloads/workload.ts";

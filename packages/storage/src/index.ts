@@ -1,11 +1,6 @@
 /** @quorate/storage: a Raft log on LevelDB that detects lost and corrupt data. */
 
-export {
-  inspectSnapshotFile,
-  readSnapshotFile,
-  type SnapshotMetadata,
-  writeSnapshotFile,
-} from "./directory/backup.ts";
+export * from "./directory/backup.ts";
 export type { LogReport, Report, SnapshotReport, StartupOutcome } from "./directory/inspect.ts";
 export { inspectDirectory } from "./directory/inspect.ts";
 export { type DirectoryOptions, openDirectory, openStorage } from "./directory/openDirectory.ts";

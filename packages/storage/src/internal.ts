@@ -5,15 +5,7 @@
 
 export { hideFromGit, writeDurably } from "./directory/files.ts";
 export { rebuildRecordName } from "./directory/layout.ts";
-export {
-  type DirectoryLog,
-  isApplicationDirectory,
-  type LogContent,
-  logOfBackup,
-  verifiedChunks,
-  withDirectoryLog,
-  writeLogBackup,
-} from "./directory/logContent.ts";
+export * from "./directory/logContent.ts";
 export { replaceDirectory } from "./directory/openDirectory.ts";
 export { assertNoBackupIn, clusterIdIn, holdsCluster } from "./directory/owner.ts";
 export { archivePath } from "./directory/staging.ts";

@@ -1,15 +1,5 @@
 /** @quorate/transport: links between members, and the networks that carry them. */
-export {
-  checkListenAddress,
-  createTransport,
-  defaultLinkSettings,
-  type LinkSettings,
-  type MemoryNetworkOptions,
-  memoryNetwork,
-  type PeerTransport,
-  peerRole,
-  type TransportOptions,
-} from "./links.ts";
+export * from "./links.ts";
 export type { CredentialOptions, TlsOptions, TokenOptions } from "./network/credentialOptions.ts";
 export type { CredentialStatus } from "./websocket/credentials.ts";
 export type { HttpRequest, HttpResponse, HttpRoutes } from "./websocket/http.ts";

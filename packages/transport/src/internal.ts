@@ -3,16 +3,7 @@ export * from "./links.ts";
 export { listenError } from "./network/address.ts";
 export { type AccountPolicy, accountPolicy } from "./websocket/accountPolicy.ts";
 export { authenticate } from "./websocket/authentication.ts";
-export {
-  commonNameOf,
-  decodePem,
-  isSignedBy,
-  nodeIdsOf,
-  nodeUri,
-  parseCertificates,
-  privateKeyOf,
-  shortFingerprint,
-} from "./websocket/certificates.ts";
+export * from "./websocket/certificates.ts";
 export { CredentialStore } from "./websocket/credentials.ts";
 export { limitHandshakes } from "./websocket/handshakeQueue.ts";
 export { type HostPolicy, hostPolicy } from "./websocket/hostPolicy.ts";

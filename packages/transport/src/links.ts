@@ -11,19 +11,6 @@ export { pack } from "./codec/msgpack.ts";
 export * from "./limits.ts";
 export { defaultLinkSettings, type LinkSettings, linkSettingsFor } from "./links/context.ts";
 export { createTransport, type PeerTransport, type TransportOptions } from "./links/transport.ts";
-export {
-  type Address,
-  formatAddress,
-  isLoopback,
-  listenAddress,
-  parseAddress,
-  readAddress,
-  withFullAddresses,
-} from "./network/address.ts";
-export {
-  allowedHosts,
-  checkListenAddress,
-  rejectUndefinedSecret,
-  tlsOptions,
-} from "./network/credentialOptions.ts";
+export * from "./network/address.ts";
+export * from "./network/credentialOptions.ts";
 export { type MemoryNetworkOptions, memoryNetwork } from "./network/memoryNetwork.ts";

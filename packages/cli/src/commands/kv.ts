@@ -27,8 +27,10 @@ import { asField } from "../textTable.ts";
 import { connectionOptions, withCluster, withFencedCluster } from "./connection.ts";
 import { formatOfNewValue, noteType, valueAsLine, valueIn } from "./values.ts";
 
-export async function runPut(positionals: readonly string[], options: ParsedOptions): Promise<void> {
-  const [key = "", given = ""] = positionals;
+export async function runPut(
+  [key = "", given = ""]: readonly string[],
+  options: ParsedOptions,
+): Promise<void> {
   const connection = connectionOptions(options);
   const isPermanent = /^never$/i.test(textOption(options, "ttl")?.trim() ?? "");
   const ttlMs = isPermanent ? undefined : durationOption(options, "ttl", maxKeyTtlMs);
@@ -86,8 +88,7 @@ export function writeCondition(options: ParsedOptions): WriteOptions {
   return ifRevision === undefined ? {} : { ifRevision };
 }
 
-export async function runGet(positionals: readonly string[], options: ParsedOptions): Promise<void> {
-  const [key = ""] = positionals;
+export async function runGet([key = ""]: readonly string[], options: ParsedOptions): Promise<void> {
   const pair = await withCluster(connectionOptions(options), (cluster) =>
     cluster.kv.get(key, revisionOption(options)),
   );
@@ -160,8 +161,7 @@ export async function runDelete(positionals: readonly string[], options: ParsedO
 /** All keys but the records of recipes. */
 const applicationKeys: readonly KeySet[] = [{ to: recipeRange.from }, { from: recipeRange.to }];
 
-export async function runList(positionals: readonly string[], options: ParsedOptions): Promise<void> {
-  const [prefix = ""] = positionals;
+export async function runList([prefix = ""]: readonly string[], options: ParsedOptions): Promise<void> {
   const keysOnly = options["keys-only"] === true;
   const limit = limitOption(options);
   const cursor = textOption(options, "cursor");
@@ -264,8 +264,7 @@ interface OpResult {
  * `quorate txn` reads the argument of `kv.txn()` from JSON. Strings are stored as text, and other values as
  * JSON.
  */
-export async function runTxn(positionals: readonly string[], options: ParsedOptions): Promise<number> {
-  const [file = "-"] = positionals;
+export async function runTxn([file = "-"]: readonly string[], options: ParsedOptions): Promise<number> {
   const connection = connectionOptions(options);
   const description = parseDescription(await readDescription(file));
   const done = await withFencedCluster(connection, (cluster) => cluster.kv.txn(description));

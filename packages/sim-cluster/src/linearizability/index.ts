@@ -3,12 +3,7 @@
 export { assertLinearizable, type CheckOptions, checkLinearizability } from "./linearizability.ts";
 export { type Model, type NoResponse, noResponse } from "./model.ts";
 export { type KeyValueInput, type KeyValueOutput, keyValueModel } from "./models/keyValue.ts";
-export {
-  type RegisterInput,
-  type RegisterOutput,
-  type RegisterState,
-  registerModel,
-} from "./models/register.ts";
+export * from "./models/register.ts";
 export { type CounterInput, type CounterOutput, sessionCounterModel } from "./models/sessionCounter.ts";
 export { type Operation, OperationRecorder, resolveOutcomes } from "./operation.ts";
 export { explain, type IllegalVerdict, type Verdict, withoutPrototypes } from "./verdict.ts";
