@@ -17,8 +17,8 @@ import type { ClusterRoles, ClusterUsers, Permissions } from "./api/access.ts";
 import type { RequestOptions } from "./api/types.ts";
 import { refusePattern, requireSeparator } from "./encoding/keys.ts";
 import { checkOptions } from "./options.ts";
-import { type RequestPorts, reading, runCall, unexpectedResponse } from "./rpc/retry.ts";
-import { errorOfResult, type Writer } from "./session/writer.ts";
+import { query, type RequestPorts } from "./rpc/retry.ts";
+import { execute, expectResult, type Writer } from "./session/writer.ts";
 
 interface AccessPorts extends RequestPorts {
   readonly writer: Writer;
@@ -109,11 +109,7 @@ function clusterRoles(ports: AccessPorts): ClusterRoles {
 }
 
 async function list(ports: AccessPorts, options: RequestOptions): Promise<AccessListing> {
-  const { body } = await runCall(ports, options, (context) =>
-    ports.retrier.call({ kind: "listAccess" }, reading, context),
-  );
-  if (body.kind !== "access") throw unexpectedResponse("a list of users and roles", body, "none");
-  return body.listing;
+  return (await query(ports, { kind: "listAccess" }, options)).body.listing;
 }
 
 /** Returns the id of the user or token that the command created. */
@@ -124,11 +120,7 @@ async function change(
 ): Promise<number> {
   const problem = accessCommands[command.kind].codec.validate(command as never, command.kind);
   if (problem !== undefined) throw invalidArgument(`Invalid argument: ${problem}.`);
-  const { result, earlierUnanswered } = await runCall(ports, options, (context) =>
-    ports.writer.execute(command, context),
-  );
-  if (result.kind !== "accessChanged") throw errorOfResult(result, earlierUnanswered);
-  return result.id;
+  return expectResult(await execute(ports, command, options), "accessChanged").id;
 }
 
 function permissionsOf(given: Permissions): Permission[] {

@@ -10,14 +10,12 @@ import {
 } from "@quorate/base";
 import { listOf, parseValue, satisfying } from "@quorate/base/options";
 import {
-  type Command,
-  type CommandResult,
   encodeProposal,
   type MembershipChange,
   type MembershipReport,
   maxStartRevision,
   membershipChange,
-  type RequestBody,
+  type RequestOf,
   type SessionReport,
   storeLimitBounds,
   storeLimitProblem,
@@ -41,19 +39,8 @@ import { requireRevision } from "./encoding/lists.ts";
 import { collect, pacedRequests } from "./encoding/paging.ts";
 import { checkOptions } from "./options.ts";
 import type { BoundOptions } from "./rpc/context.ts";
-import {
-  type CallPolicy,
-  type CallResult,
-  type RequestPorts,
-  reading,
-  runCall,
-  type SuccessBody,
-  unexpectedResponse,
-} from "./rpc/retry.ts";
-import { errorOfResult, executedOf, type Writer } from "./session/writer.ts";
-
-const listing: CallPolicy = { target: "leader", resend: "always", hasEffect: false };
-const changing: CallPolicy = { target: "leader", resend: "ifNone", hasEffect: true };
+import { query, type RequestPorts } from "./rpc/retry.ts";
+import { execute, executedOf, expectResult, type Writer } from "./session/writer.ts";
 
 const withKind = satisfying("an object with a kind", (value) => typeof propertiesOf(value).kind === "string");
 
@@ -63,7 +50,7 @@ export function clusterMembers(ports: RequestPorts): ClusterMembers {
     actions: readonly MembershipChange[],
     options: MemberChangeOptions = {},
   ): Promise<MemberList> => {
-    const { ifIndex } = checkOptions(`members.${name}`, options);
+    const { ifIndex, ...request } = checkOptions(`members.${name}`, options);
     if (ifIndex !== undefined && !(Number.isSafeInteger(ifIndex) && ifIndex >= 0)) {
       throw invalidArgument(`ifIndex is ${ifIndex}; it must be the index returned by members.list().`);
     }
@@ -80,13 +67,12 @@ export function clusterMembers(ports: RequestPorts): ClusterMembers {
     return requestMembers(
       ports,
       { kind: "changeMembers", changes: actions.map((action) => ({ ...action })), ifIndex: ifIndex ?? -1 },
-      { ...changing, clusterId: ports.retrier.clusterId },
-      options,
+      { ...request, clusterId: ports.retrier.clusterId },
     );
   };
   return {
     list: async (options = {}) =>
-      requestMembers(ports, { kind: "listMembers" }, listing, checkOptions("members.list", options)),
+      requestMembers(ports, { kind: "listMembers" }, checkOptions("members.list", options)),
     promote: (member, options) => change("promote", [{ kind: "promote", member }], options),
     demote: (member, options) => change("demote", [{ kind: "demote", member }], options),
     remove: (member, options) => change("remove", [{ kind: "remove", member }], options),
@@ -100,16 +86,10 @@ export function clusterMembers(ports: RequestPorts): ClusterMembers {
 /** Sends a request that returns the member list. */
 export async function requestMembers(
   ports: RequestPorts,
-  body: RequestBody,
-  policy: CallPolicy,
-  options: RequestOptions,
+  body: RequestOf<"listMembers" | "changeMembers" | "joinCluster">,
+  options: BoundOptions,
 ): Promise<MemberList> {
-  return membersIn(await runCall(ports, options, (context) => ports.retrier.call(body, policy, context)));
-}
-
-function membersIn({ body }: CallResult): MemberList {
-  if (body.kind !== "members") throw unexpectedResponse("a membership request", body, "unknown");
-  return memberList(body.membership);
+  return memberList((await query(ports, body, options)).body.membership);
 }
 
 function memberList({ members, ...rest }: MembershipReport): MemberList {
@@ -121,13 +101,6 @@ function memberList({ members, ...rest }: MembershipReport): MemberList {
     })),
   };
 }
-
-/** Closing is idempotent. Session ids are never reused, so a resent request cannot close a different session. */
-const closing: CallPolicy = {
-  target: "leader",
-  resend: "always",
-  hasEffect: true,
-};
 
 export function clusterSessions(ports: RequestPorts & { readonly clock: Clock }): ClusterSessions {
   return {
@@ -148,11 +121,8 @@ async function listSessions(
   const request = pacedRequests(ports.clock, options);
   const items = await collect<SessionReport>(limit, async (last, wanted) => {
     const from = (last?.session ?? cursor) + 1;
-    const query = { kind: "listSessions", from, limit: wanted, consistency: "linearizable" } as const;
-    const { body } = await runCall(ports, request(), (context) =>
-      ports.retrier.call(query, reading, context),
-    );
-    if (body.kind !== "sessions") throw unexpectedResponse("a read", body, "none");
+    const page = { from, limit: wanted, consistency: "linearizable" } as const;
+    const { body } = await query(ports, { kind: "listSessions", ...page }, request());
     return { items: body.sessions, more: body.more };
   });
   return items.map(infoOf);
@@ -175,77 +145,49 @@ async function closeSession(
     origin: { kind: "anonymous" },
     command: { kind: options.force === true ? "forceCloseSession" : "closeSession", session },
   });
-  const reply = await runCall(ports, options, (context) =>
-    ports.retrier.call(
-      { kind: "execute", proposal },
-      { ...closing, clusterId: ports.retrier.clusterId },
-      context,
-    ),
-  );
-  const { result } = executedOf(reply);
+  // Session ids are never reused, so a resent request cannot close a different session.
+  const policy = { effect: "idempotent", clusterId: ports.retrier.clusterId } as const;
+  const reply = executedOf(await query(ports, { kind: "execute", proposal }, options, policy));
+  const { result } = reply;
   if (result.kind === "refused") {
     throw new QuorateError("IN_USE", result.reason, {
       retryable: true,
       outcome: reply.earlierUnanswered ? "unknown" : "none",
     });
   }
-  if (result.kind !== "sessionClosed") throw errorOfResult(result, reply.earlierUnanswered);
-  return result.existed || reply.earlierUnanswered;
+  return expectResult(reply, "sessionClosed").existed || reply.earlierUnanswered;
 }
 
 function infoOf(report: SessionReport): SessionInfo {
   return { ...report, holder: textOfByteString(report.holder) };
 }
 
-export function transferLeadership(ports: RequestPorts, options: TransferOptions): Promise<TransferResult> {
-  const { target = "" } = options;
-  return runCall(ports, options, async (context) => {
-    // Resend only if the request had no effect, because a second transfer could move leadership away from the new
-    // leader.
-    const policy = { target: "leader", resend: "ifNone", hasEffect: true } as const;
-    const { body } = await ports.retrier.call({ kind: "transfer", target }, policy, context);
-    if (body.kind === "transferred") return { leader: body.leader, raftTerm: body.term };
-    throw unexpectedResponse("a leadership transfer", body, "unknown");
-  });
+export async function transferLeadership(
+  ports: RequestPorts,
+  options: TransferOptions,
+): Promise<TransferResult> {
+  const { body } = await query(ports, { kind: "transfer", target: options.target ?? "" }, options);
+  return { leader: body.leader, raftTerm: body.term };
 }
 
-export function upgrade(ports: RequestPorts, options: RequestOptions): Promise<number> {
-  return runCall(ports, options, async (context) => {
-    const policy = { target: "leader", resend: "always", hasEffect: true } as const;
-    const { body } = await ports.retrier.call({ kind: "upgrade" }, policy, context);
-    if (body.kind === "upgraded") return body.version;
-    throw unexpectedResponse("an upgrade", body, "unknown");
-  });
+export async function upgrade(ports: RequestPorts, options: RequestOptions): Promise<number> {
+  return (await query(ports, { kind: "upgrade" }, options)).body.version;
 }
-
-const snapshotPolicy: CallPolicy = {
-  target: "home",
-  resend: "always",
-  hasEffect: false,
-};
 
 /**
  * All parts must come from the same point-in-time copy of the store, which only one node has. If that node restarts or
  * the client switches to another node, the caller must take a new snapshot.
  */
 export async function takeSnapshot(ports: RequestPorts, options: RequestOptions): Promise<StoreSnapshot> {
-  const header = await requestSnapshot(ports, { kind: "takeSnapshot" }, options);
-  if (header.kind !== "snapshotTaken") throw unexpectedResponse("a snapshot request", header, "none");
+  const { body: header } = await query(ports, { kind: "takeSnapshot" }, options);
   const { snapshot, index, term, revision, membership, pinned = { voters: [], learners: [] } } = header;
+  const bound = { ...options, clusterId: membership.clusterId };
   let isStarted = false;
   async function* parts(): AsyncGenerator<Uint8Array, void> {
     for (let part = 0; ; part += 1) {
-      const response = await requestSnapshot(
-        ports,
-        { kind: "snapshotPart", snapshot, part },
-        options,
-        membership.clusterId,
-      );
-      if (response.kind !== "snapshotPart") {
-        throw unexpectedResponse("a snapshot chunk request", response, "none");
-      }
-      if (response.bytes.length === 0) return;
-      yield response.bytes;
+      const { body } = await query(ports, { kind: "snapshotPart", snapshot, part }, bound);
+      if (body.bytes.length === 0) return;
+      yield body.bytes;
     }
   }
   return {
@@ -262,47 +204,25 @@ export async function takeSnapshot(ports: RequestPorts, options: RequestOptions)
   };
 }
 
-async function requestSnapshot(
-  ports: RequestPorts,
-  body: RequestBody,
-  options: RequestOptions,
-  clusterId?: string,
-): Promise<SuccessBody> {
-  return (
-    await runCall(ports, options, (context) =>
-      ports.retrier.call(body, { ...snapshotPolicy, clusterId }, context),
-    )
-  ).body;
-}
-
 type Maintenance = Pick<Cluster, "compact" | "raiseRevision" | "setLimits" | "skipGracePeriod">;
 
 /** The calls that act on the whole store, and that a namespace therefore lacks. */
 export function maintenanceMethods(ports: RequestPorts & { readonly writer: Writer }): Maintenance {
-  async function execute<Kind extends CommandResult["kind"]>(
-    command: Command,
-    expected: Kind,
-    options: BoundOptions,
-  ): Promise<Extract<CommandResult, { kind: Kind }>> {
-    const { result, earlierUnanswered } = await runCall(ports, options, (call) =>
-      ports.writer.execute(command, call),
-    );
-    if (result.kind === expected) return result as never;
-    throw errorOfResult(result, earlierUnanswered);
-  }
   return {
     async compact(revision, given = {}) {
       // A revision is valid only in the cluster that issued it.
       const options = { ...checkOptions("cluster.compact", given), clusterId: ports.retrier.clusterId };
       requireRevision("revision", revision);
-      return { revision: (await execute({ kind: "compact", revision }, "done", options)).revision };
+      const executed = await execute(ports, { kind: "compact", revision }, options);
+      return { revision: expectResult(executed, "done").revision };
     },
     async raiseRevision(revision, given = {}) {
       const options = checkOptions("cluster.raiseRevision", given);
       if (requireRevision("revision", revision) > maxStartRevision) {
         throw invalidArgument(`revision is ${revision}; it must be at most ${maxStartRevision}.`);
       }
-      return { revision: (await execute({ kind: "raiseRevision", revision }, "done", options)).revision };
+      const executed = await execute(ports, { kind: "raiseRevision", revision }, options);
+      return { revision: expectResult(executed, "done").revision };
     },
     async setLimits(limits, given = {}) {
       const options = checkOptions("cluster.setLimits", given);
@@ -312,11 +232,14 @@ export function maintenanceMethods(ports: RequestPorts & { readonly writer: Writ
       });
       const problem = storeLimitProblem(limits);
       if (problem !== undefined) throw invalidArgument(`Invalid store limits: ${problem}.`);
-      return (await execute({ kind: "setLimits", limits: { ...limits } }, "limitsSet", options)).limits;
+      const executed = await execute(ports, { kind: "setLimits", limits: { ...limits } }, options);
+      return expectResult(executed, "limitsSet").limits;
     },
     async skipGracePeriod(given = {}) {
       const options = checkOptions("cluster.skipGracePeriod", given);
-      return (await execute({ kind: "skipGracePeriod" }, "gracePeriod", options)).forMs > 0;
+      return (
+        expectResult(await execute(ports, { kind: "skipGracePeriod" }, options), "gracePeriod").forMs > 0
+      );
     },
   };
 }

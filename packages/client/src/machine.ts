@@ -37,7 +37,7 @@ import { losslessJson } from "./json.ts";
 import { executeFenced, type WritePorts } from "./lease/fencedCalls.ts";
 import type { Write } from "./lease/options.ts";
 import { checkOptions } from "./options.ts";
-import { awaitingChanges, reading, runCall, unexpectedResponse } from "./rpc/retry.ts";
+import { query as send } from "./rpc/retry.ts";
 import { errorOfResult } from "./session/writer.ts";
 
 /** Makes a definition a type error if `apply` can only return values that are not JSON. */
@@ -186,10 +186,7 @@ async function runQuery(
   query: Query,
   { consistency = "linearizable", ...options }: QueryOptions,
 ): Promise<{ readonly data: Uint8Array; readonly clusterId: string }> {
-  const { body, clusterId } = await runCall(ports, options, (context) =>
-    ports.retrier.call({ kind: "queryMachine", ...query, consistency }, reading, context),
-  );
-  if (body.kind !== "executed") throw unexpectedResponse("a query", body, "none");
+  const { body, clusterId } = await send(ports, { kind: "queryMachine", ...query, consistency }, options);
   return { data: dataOf(query.name, body.result, "none"), clusterId };
 }
 
@@ -204,10 +201,8 @@ function watchQuery(ports: MachinePorts, query: Query, signal: AbortSignal): Asy
       return [decodeMachineValue(last.data)];
     }
     const { clusterId } = last;
-    const { body } = await ports.calls.wait({ timeoutMs: longPollMs, signal, clusterId }, (context) =>
-      ports.retrier.call({ kind: "awaitMachine", ...query, offset }, awaitingChanges, context),
-    );
-    if (body.kind !== "machineState") throw unexpectedResponse("a query", body, "none");
+    const options = { timeoutMs: longPollMs, signal, clusterId };
+    const { body } = await send(ports, { kind: "awaitMachine", ...query, offset }, options);
     offset = body.offset;
     const data = body.result === undefined ? last.data : dataOf(query.name, body.result, "none");
     if (Buffer.compare(data, last.data) === 0) return [];

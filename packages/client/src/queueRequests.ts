@@ -5,11 +5,9 @@ import { type Command, type CommandResult, textOfByteString } from "@quorate/pro
 import { executeFenced, type WritePorts } from "./lease/fencedCalls.ts";
 import type { QueueRequests } from "./recipes/queue/context.ts";
 import { type CallContext, callOptions } from "./rpc/context.ts";
-import { runCall, unexpectedResponse } from "./rpc/retry.ts";
+import { query, unexpectedResponse } from "./rpc/retry.ts";
 import type { SessionWriter } from "./session/sessionWriter.ts";
 import { errorOfResult } from "./session/writer.ts";
-
-const reading = { target: "leader", resend: "always", hasEffect: false } as const;
 
 export function queueRequests(ports: WritePorts, sessions: SessionWriter | undefined): QueueRequests {
   const { calls, retrier, requestTimeoutMs } = ports;
@@ -30,11 +28,11 @@ export function queueRequests(ports: WritePorts, sessions: SessionWriter | undef
     async request(request, expected, options) {
       const { body } = await (request.kind === "awaitMessages"
         ? calls.wait(callOptions(options, requestTimeoutMs), async (context) =>
-            retrier.call({ ...request, session: await sessionId(context) }, reading, context),
+            retrier.call({ ...request, session: await sessionId(context) }, context),
           )
-        : runCall(ports, options, (context) => retrier.call(request, reading, context)));
+        : query(ports, request, options));
       if (body.kind === expected) return body as never;
-      throw unexpectedResponse("a queue request", body, "none");
+      throw unexpectedResponse(request.kind, body);
     },
   };
 }

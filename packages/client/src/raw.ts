@@ -9,19 +9,21 @@ import {
   type QueueReport,
   type ReportedStatus,
   type RequestBody,
+  type RequestOf,
+  type ResponseTo,
   textOfByteString,
 } from "@quorate/protocol";
 import { keyBytes, prefixBytes } from "./encoding/keys.ts";
 import { collect } from "./encoding/paging.ts";
-import { type RequestPorts, runCall, type SuccessBody, unexpectedResponse } from "./rpc/retry.ts";
+import { query, type RequestPorts } from "./rpc/retry.ts";
 import type { Router } from "./rpc/router.ts";
-import { errorOfResult, type Writer } from "./session/writer.ts";
+import { errorOfResult, execute, type Writer } from "./session/writer.ts";
 
-/** Methods that send raw commands and requests to the leader. */
+/** Methods that send raw commands and requests. */
 export interface RawMethods {
   execute(command: Command): Promise<CommandResult>;
   /** The request must be safe to repeat. */
-  request(body: RequestBody): Promise<SuccessBody>;
+  request<Kind extends RequestBody["kind"]>(body: RequestOf<Kind>): Promise<ResponseTo<Kind>>;
   /** Resolves with undefined if the node does not respond. Never rejects. */
   status(endpoint: string): Promise<ReportedStatus | undefined>;
   /** Returns the error of every call, if the nodes have refused this client. */
@@ -29,12 +31,9 @@ export interface RawMethods {
 }
 
 export function rawMethods(ports: RequestPorts, router: Router, writer: Writer): RawMethods {
-  const policy = { target: "leader", resend: "always", hasEffect: false } as const;
   return {
-    execute: async (command) =>
-      (await runCall(ports, {}, (context) => writer.execute(command, context))).result,
-    request: async (body) =>
-      (await runCall(ports, {}, (context) => ports.retrier.call(body, policy, context))).body,
+    execute: async (command) => (await execute({ ...ports, writer }, command, {})).result,
+    request: async (body) => (await query(ports, body, {}, { effect: "none" })).body,
     async status(endpoint) {
       const response = await router.fetchStatus(endpoint);
       return response.kind === "answered" ? response.status : undefined;
@@ -48,7 +47,6 @@ export async function listQueues(raw: RawMethods, prefix: string, limit: number)
   const items = await collect<QueueReport>(limit, async (last, wanted) => {
     const from = last === undefined ? "" : keyAfter(last.name);
     const body = await raw.request({ kind: "listQueues", prefix: prefixBytes(prefix), from, limit: wanted });
-    if (body.kind !== "queues") throw unexpectedResponse("a read", body, "none");
     return { items: body.queues, more: body.more };
   });
   return items.map(({ name }) => textOfByteString(name));
@@ -66,6 +64,5 @@ export async function deleteDeadLetter(raw: RawMethods, queue: string, id: strin
 /** Describes the alarms of the jobs that the user may see. Each request lets the leader check more jobs. */
 export async function listAlarms(raw: RawMethods, tries = 50): Promise<readonly string[]> {
   const body = await raw.request({ kind: "listAlarms" });
-  if (body.kind !== "alarms") throw unexpectedResponse("a read", body, "none");
   return body.isComplete || tries === 1 ? body.alarms : listAlarms(raw, tries - 1);
 }

@@ -9,8 +9,10 @@ import type {
   Principal,
   RangeQuery,
   RequestBody,
+  RequestOf,
   Requirement,
   ResponseBody,
+  ResponseTo,
   StoredKeyValue,
   Transaction,
   WatchRequest,
@@ -115,7 +117,7 @@ export interface Guard {
 /** Sends requests to the leader. A command is executed at most once, even across a leader change. */
 export interface Forwarder {
   execute(command: Command): Promise<CommandResult>;
-  request(body: RequestBody): Promise<ResponseBody>;
+  request<Kind extends RequestBody["kind"]>(body: RequestOf<Kind>): Promise<ResponseTo<Kind>>;
 }
 
 export interface WatchSink {

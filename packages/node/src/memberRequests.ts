@@ -14,7 +14,7 @@ import {
   type RouterPorts,
   requestMembers,
 } from "@quorate/client/internal";
-import type { RequestBody } from "@quorate/protocol";
+import type { RequestOf } from "@quorate/protocol";
 import {
   isNodeId,
   type MemberId,
@@ -65,9 +65,7 @@ export class MemberRequestSender implements MemberRequests {
         return this.#survey(await this.#fetchStatus(router, timeoutMs, signal), request, router);
       }
       const ports = { calls: this.#calls, retrier: new Retrier(router), requestTimeoutMs: timeoutMs };
-      const resend = kind === "list" || kind === "join" ? "always" : "ifNone";
-      const policy = { target: "leader", resend, hasEffect: kind !== "list" } as const;
-      const list = await requestMembers(ports, this.#body(kind), policy, { signal });
+      const list = await requestMembers(ports, this.#body(kind), { signal });
       this.#close("survey");
       return this.#listing(list);
     } catch (error) {
@@ -125,7 +123,9 @@ export class MemberRequestSender implements MemberRequests {
     return router;
   }
 
-  #body(kind: Exclude<MemberRequest["kind"], "survey">): RequestBody {
+  #body(
+    kind: Exclude<MemberRequest["kind"], "survey">,
+  ): RequestOf<"listMembers" | "joinCluster" | "changeMembers"> {
     const { member, address: endpoint, votes } = this.#options;
     if (kind === "list") return { kind: "listMembers" };
     if (kind === "join") return { kind: "joinCluster", member, endpoint, votes };

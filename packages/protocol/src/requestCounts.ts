@@ -1,8 +1,6 @@
-import { Histogram, type Latencies, unreachable } from "@quorate/base/pure";
-import type { RequestBody } from "./rpc/requests.ts";
-
-/** `write` covers all commands, `renewal` covers session keep-alives, and `admin` covers cluster administration. */
-export type RequestKind = "write" | "read" | "renewal" | "admin";
+import { Histogram, type Latencies } from "@quorate/base/pure";
+import { type RequestBody, requestSpecs } from "./rpc/requests.ts";
+import type { RequestKind } from "./rpc/row.ts";
 
 export interface RequestMetrics {
   readonly completed: number;
@@ -54,13 +52,10 @@ export class RequestCounts {
     return this.#counters.write;
   }
 
-  /**
-   * Returns the counter for a request. Returns undefined for long polls and watches, because their duration does not
-   * reflect cluster performance.
-   */
+  /** Returns the counter for a request, or undefined for a long poll or a stream. */
   of(body: Pick<RequestBody, "kind">): Counter | undefined {
-    const kind = kindOf(body.kind);
-    return kind === undefined ? undefined : this.#counters[kind];
+    const kind = requestSpecs[body.kind].class;
+    return kind === "longPoll" || kind === "stream" ? undefined : this.#counters[kind];
   }
 
   failed(counter: Counter | undefined, code: string): void {
@@ -81,52 +76,3 @@ export class RequestCounts {
 }
 
 export type RequestCounter = Counter;
-
-function kindOf(kind: RequestBody["kind"]): RequestKind | undefined {
-  switch (kind) {
-    case "execute":
-      return "write";
-    case "get":
-    case "keyTime":
-    case "usage":
-    case "list":
-    case "queryMachine":
-    case "getLease":
-    case "leaseHistory":
-    case "listCandidates":
-    case "listLeases":
-    case "listSessions":
-    case "getQueue":
-    case "listQueues":
-    case "peekMessages":
-    case "sessionTime":
-    case "sessionExpiries":
-      return "read";
-    case "keepAlive":
-    case "renew":
-    case "renewAll":
-      return "renewal";
-    case "status":
-    case "transfer":
-    case "upgrade":
-    case "listMembers":
-    case "listAccess":
-    case "listAlarms":
-    case "changeMembers":
-    case "joinCluster":
-    case "takeSnapshot":
-    case "snapshotPart":
-      return "admin";
-    case "awaitSession":
-    case "awaitLease":
-    case "awaitLeases":
-    case "awaitMessages":
-    case "awaitMachine":
-    case "watch":
-    case "watchCredit":
-    case "unwatch":
-      return undefined;
-    default:
-      return unreachable(kind);
-  }
-}

@@ -26,7 +26,7 @@ export const nextRelease = "999.0.0";
 type Edit = readonly [file: string, find: string | RegExp, replacement: string];
 
 const importSince = 'import { since } from "@quorate/base/pure";\n$&';
-const endOfTable = (name: string): RegExp => new RegExp(`const ${name} = union[^]*?\\n(?=}\\);)`);
+const endOfTable = (name: string): RegExp => new RegExp(`const ${name} = [^]*?\\n(?=}\\)?;)`);
 
 /** Changes the start and every word of a text, so that no comparison with the old text can succeed. */
 const reworded = (text: string): string => `("~" + ${text}.toUpperCase().replace(/ /g, "_"))`;
@@ -111,10 +111,12 @@ const patch: readonly Edit[] = [
   ["kv/src/server/handlers/dispatch.ts", "id: nodeIdOf(each.id),", '$& rack: "r1",'],
 
   // A new request.
-  ["protocol/src/rpc/requests.ts", endOfTable("requestBody"), "$& getBanner: {},"],
+  [
+    "protocol/src/rpc/requests.ts",
+    endOfTable("requestSpecs"),
+    '$& getBanner: request({ ...homeRead, fields: {}, response: "banner", access: "user" }),',
+  ],
   ["protocol/src/rpc/responses.ts", endOfTable("responseBody"), "$& banner: { text: idField },"],
-  ["protocol/src/rpc/accessRules.ts", '  status: "user",', '$& getBanner: "user",'],
-  ["protocol/src/requestCounts.ts", 'case "status":', '$& case "getBanner":'],
   [
     "kv/src/server/handlers/dispatch.ts",
     'case "listAccess":',
@@ -132,20 +134,15 @@ const patch: readonly Edit[] = [
   ],
   [
     "client/src/admin.ts",
-    "const snapshotPolicy",
+    "type Maintenance =",
     `type BannerMethods = Pick<import("./api/cluster.ts").Cluster, "setBanner" | "banner">;
     export function bannerMethods(ports: RequestPorts): BannerMethods {
-      const call = (body: RequestBody, policy: CallPolicy) =>
-        runCall(ports, {}, (context) => ports.retrier.call(body, policy, context));
       return {
         async setBanner(text: string) {
           const proposal = encodeProposal({ origin: { kind: "anonymous" }, command: { kind: "setBanner", text } });
-          await call({ kind: "execute", proposal }, closing);
+          await query(ports, { kind: "execute", proposal }, {}, { effect: "idempotent" });
         },
-        async banner() {
-          const { body } = await call({ kind: "getBanner" }, reading);
-          return body.kind === "banner" ? body.text : body.kind;
-        },
+        banner: async () => (await query(ports, { kind: "getBanner" }, {})).body.text,
       };
     } $&`,
   ],

@@ -1,7 +1,7 @@
 /** Tries every request, command and HTTP route as every kind of caller. */
 
 import { join } from "@quorate/node";
-import { type Command, commandSpecs, type KeyRange, type RequestBody, requestRules } from "@quorate/protocol";
+import { type Command, commandSpecs, type KeyRange, type RequestBody, requestSpecs } from "@quorate/protocol";
 import { clientHello } from "@quorate/transport/links";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { hashState } from "../../../packages/kv/src/machine/index.ts";
@@ -189,7 +189,7 @@ function withData(): Fixture {
 }
 
 it("every request, command and route has a rule, an example and an expected level", () => {
-  const requests = Object.keys(requestRules).filter((kind) => kind !== "execute");
+  const requests = Object.keys(requestSpecs).filter((kind) => kind !== "execute");
   const kinds = [...requests, ...Object.keys(commandSpecs)].sort();
   expect(Object.keys(levels).sort()).toEqual(kinds);
   expect([...new Set(examples.map(({ kind }) => kind))].sort()).toEqual(kinds);

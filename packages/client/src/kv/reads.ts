@@ -7,7 +7,7 @@ import {
   type KeyRange,
   maxListLimit,
   type RangeQuery,
-  type RequestBody,
+  type RequestOf,
   type StoredKeyValue,
 } from "@quorate/protocol";
 import type { ListOptions, Page, PagesOptions, ReadOptions } from "../api/kv.ts";
@@ -24,9 +24,8 @@ import {
 } from "../encoding/lists.ts";
 import { type Items, ListSize, pacedRequests } from "../encoding/paging.ts";
 import { keyValueOf, noValue } from "../encoding/values.ts";
-import { CompactedError } from "../errors.ts";
 import { checkOptions } from "../options.ts";
-import { type CallResult, type RequestPorts, reading, runCall, unexpectedResponse } from "../rpc/retry.ts";
+import { type CallPolicy, type RequestPorts, query as send } from "../rpc/retry.ts";
 
 type ReadPorts = RequestPorts & { readonly clock: Clock };
 type Query = Omit<RangeQuery, "limit">;
@@ -41,14 +40,13 @@ export async function get<T>(
   given?: ReadOptions,
 ): Promise<KeyValue<T> | undefined> {
   const options = checkOptions("kv.get", given) ?? {};
-  const body: RequestBody = {
+  const body: RequestOf<"get"> = {
     kind: "get",
     key: keyBytes(key, "key"),
     consistency: consistencyOf(options),
     ...revisionOption(options),
   };
-  const { body: response } = await read(ports, body, options);
-  if (response.kind !== "got") throw unexpectedResponse("a read", response, "none");
+  const { body: response } = await send(ports, body, options, policyOf(ports, body));
   return response.pair === undefined
     ? undefined
     : refusingConversion(keyValueOf(response.pair, false) as KeyValue<T>);
@@ -59,11 +57,7 @@ export async function remainingMs(
   key: Key,
   options: RequestOptions,
 ): Promise<number | undefined> {
-  const request = { kind: "keyTime", key: keyBytes(key, "key") } as const;
-  const { body } = await runCall(ports, options, (context) =>
-    ports.retrier.call(request, { ...reading, target: "leader" }, context),
-  );
-  if (body.kind !== "keyTime") throw unexpectedResponse("a read", body, "none");
+  const { body } = await send(ports, { kind: "keyTime", key: keyBytes(key, "key") }, options);
   if (body.remainingMs < 0) return undefined;
   return body.remainingMs === Number.MAX_SAFE_INTEGER ? Infinity : body.remainingMs;
 }
@@ -76,8 +70,7 @@ export async function count(ports: ReadPorts, options: ReadOptions, range: KeyRa
     consistency: consistencyOf(options),
     ...revisionOption(options),
   } as const;
-  const { body: response } = await read(ports, body, options);
-  if (response.kind !== "listed") throw unexpectedResponse("a read", response, "none");
+  const { body: response } = await send(ports, body, options, policyOf(ports, body));
   return response.count ?? 0;
 }
 
@@ -201,7 +194,7 @@ class RangeReader {
     query: Query = this.query,
   ): Promise<Items<StoredKeyValue>> {
     const past = this.#revision === undefined ? {} : { revision: this.#revision };
-    const body: RequestBody = {
+    const body: RequestOf<"list"> = {
       kind: "list",
       ...query,
       range: last === undefined ? query.range : rangeAfter(query.range, last.key, query.reverse),
@@ -209,8 +202,12 @@ class RangeReader {
       consistency: this.#consistency,
       ...past,
     };
-    const reply = await read(this.#ports, body, { ...this.#request(), ...past }, this.#clusterId);
-    if (reply.body.kind !== "listed") throw unexpectedResponse("a read", reply.body, "none");
+    const reply = await send(
+      this.#ports,
+      body,
+      this.#request(),
+      policyOf(this.#ports, body, this.#clusterId),
+    );
     this.#revision = reply.body.revision;
     this.#clusterId = reply.clusterId;
     return { items: reply.body.pairs, more: reply.body.more };
@@ -249,22 +246,14 @@ function revisionOption({ revision }: ReadOptions): { readonly revision?: number
   return revision === undefined ? {} : { revision: requireRevision("revision", revision) };
 }
 
-function read(
+/** A revision or a cursor is valid only in the cluster that issued it. */
+function policyOf(
   ports: ReadPorts,
-  body: RequestBody,
-  options: ReadOptions,
+  { revision }: RequestOf<"get" | "list">,
   cursorCluster?: string,
-): Promise<CallResult> {
-  const { revision } = options;
+): CallPolicy | undefined {
   const clusterId = cursorCluster ?? (revision === undefined ? undefined : ports.retrier.clusterId);
-  const policy = clusterId === undefined ? reading : { ...reading, clusterId };
-  const pending = runCall(ports, options, (context) => ports.retrier.call(body, policy, context));
-  // The current state is never compacted, so the usual read needs no second promise.
-  if (revision === undefined) return pending;
-  return pending.then((reply) => {
-    if (reply.body.kind !== "compacted") return reply;
-    throw new CompactedError(`the read needs revision ${revision}`, reply.body.oldestRevision);
-  });
+  return clusterId === undefined ? undefined : { clusterId };
 }
 
 function consistencyOf({ consistency = "linearizable" }: ReadOptions): Consistency {

@@ -18,10 +18,10 @@ import {
 } from "@quorate/base";
 import {
   type Announcement,
-  longPollKinds,
   type Request,
   type RequestBody,
   type ResponseBody,
+  requestSpecs,
 } from "@quorate/protocol";
 import {
   announcementIn,
@@ -209,7 +209,7 @@ export class Connection {
     const bytes = requestBytes(body);
     const { maxRequests, maxBufferedBytes } = this.#limits;
     const isFull =
-      (longPollKinds.has(body.kind)
+      (requestSpecs[body.kind].class === "longPoll"
         ? this.#pending.size - this.#due >= longPollFactor * maxRequests
         : this.#due >= maxRequests) ||
       this.#channel.bufferedBytes + this.#outgoingBytes + bytes > maxBufferedBytes;
@@ -257,7 +257,7 @@ export class Connection {
   #enqueue(body: RequestBody, bytes: number, context: CallContext): Promise<Attempt> {
     const id = this.#nextId++;
     // A delayed response to a long poll does not indicate a stalled node.
-    const due = longPollKinds.has(body.kind) ? 0 : 1;
+    const due = requestSpecs[body.kind].class === "longPoll" ? 0 : 1;
     const startMs = this.silence.requestStarted();
     return new Promise((resolve) => {
       let cancelEnd: Cancel | undefined;

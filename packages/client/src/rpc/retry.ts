@@ -16,45 +16,37 @@ import {
   sleep,
 } from "@quorate/base";
 import {
+  type Effect,
   type Failure,
   peekCommandKind,
   type RequestBody,
   type RequestCounter,
   RequestCounts,
+  type RequestOf,
   type ResponseBody,
+  type ResponseTo,
+  requestSpecs,
+  type Target,
 } from "@quorate/protocol";
-import type { RequestOptions } from "../api/types.ts";
-import { clusterChanged } from "../errors.ts";
+import { CompactedError, clusterChanged } from "../errors.ts";
 import { isTraced, requestChannel, traced } from "../tracing.ts";
 import type { Attempt, Connection } from "./connection.ts";
-import { type CallContext, type CallTracker, callOptions } from "./context.ts";
-import type { Router, Target } from "./router.ts";
+import { type BoundOptions, type CallContext, type CallTracker, callOptions } from "./context.ts";
+import type { Router } from "./router.ts";
 
-/**
- * How to route and retry a request. Use `resend: "always"` for requests that are idempotent or deduplicated.
- * With `"ifNone"`, the request is retried only if no earlier attempt can have taken effect.
- */
+/** What only the caller knows about a request. The rest comes from its row in `requestSpecs`. */
 export interface CallPolicy {
-  readonly target: Target;
-  readonly resend: "always" | "ifNone";
-  /** Whether the request can change anything. False for reads, whose outcome is always `none`. */
-  readonly hasEffect: boolean;
-  /**
-   * Set this if the caller does not use `sentMs`. The retry loop then does not read the clock for `sentMs`, which saves
-   * system calls.
-   */
-  readonly skipsSendTime?: true;
+  /** Replaces the effect in the row. The effect of `execute` depends on its command. */
+  readonly effect?: Effect;
   /** If set, the request fails with `CLUSTER_CHANGED` instead of being sent to another cluster. */
   readonly clusterId?: string | undefined;
 }
 
-export type SuccessBody = Exclude<ResponseBody, { readonly kind: "failed" }>;
-
-export interface CallResult {
-  readonly body: SuccessBody;
+export interface CallResult<Body = ResponseBody> {
+  readonly body: Body;
   /** True if an earlier attempt got no response and may have been executed. */
   readonly earlierUnanswered: boolean;
-  /** A lower bound for the send time of the successful attempt, in `bootMs`. */
+  /** A lower bound for the send time of the successful attempt, in `bootMs`. Only writes and renewals measure it. */
   readonly sentMs: number;
   /** The cluster that sent the response. */
   readonly clusterId: string;
@@ -84,36 +76,47 @@ export class Retrier {
     return this.#router.clusterId;
   }
 
-  async call(body: RequestBody, policy: CallPolicy, context: CallContext): Promise<CallResult> {
+  /** Rejects unless the response has the kind that the request's row names. */
+  async call<Kind extends RequestBody["kind"]>(
+    body: RequestOf<Kind>,
+    context: CallContext,
+    policy?: CallPolicy,
+  ): Promise<CallResult<ResponseTo<Kind>>> {
     const { clock } = this.#router;
     const counter = this.counts.of(body);
-    if (counter === undefined) return this.#retryLoop(body, policy, context, undefined);
+    if (counter === undefined) return expected(body, await this.#retryLoop(body, policy, context, undefined));
+    let reply: CallResult;
     const startMs = clock.nowMs();
     counter.inFlight += 1;
     try {
-      const reply = await (isTraced(requestChannel)
+      reply = await (isTraced(requestChannel)
         ? traced(requestChannel, { kind: counter.kind, operation: operationOf(body) }, () =>
             this.#retryLoop(body, policy, context, counter),
           )
         : this.#retryLoop(body, policy, context, counter));
       counter.latency.record(clock.nowMs() - startMs);
-      return reply;
     } catch (error) {
       this.counts.failed(counter, error instanceof QuorateError ? error.code : "INTERNAL");
       throw error;
     } finally {
       counter.inFlight -= 1;
     }
+    return expected(body, reply);
   }
 
   async #retryLoop(
     request: RequestBody,
-    policy: CallPolicy,
+    policy: CallPolicy | undefined,
     context: CallContext,
     counter: RequestCounter | undefined,
   ): Promise<CallResult> {
-    const { target } = policy;
-    let { clusterId } = policy;
+    const spec = requestSpecs[request.kind];
+    const { target } = spec;
+    const effect = policy?.effect ?? spec.effect;
+    const hasEffect = effect !== "none";
+    // Reading the clock can take a system call.
+    const needsSendTime = spec.class === "write" || spec.class === "renewal";
+    let clusterId = policy?.clusterId;
     let unanswered = false;
     /** The latest transient error. */
     let lastFailure: Failure | undefined;
@@ -122,16 +125,16 @@ export class Retrier {
         const { clock, random } = this.#router;
         await sleep(clock, backoffMs(random, retryBackoff, tries - 2), context);
       }
-      const isPlainRead = tries === 0 && !policy.hasEffect && context.ended === undefined;
+      const isPlainRead = tries === 0 && !hasEffect && context.ended === undefined;
       const known = isPlainRead ? this.#router.known(target) : undefined;
-      const connection = known ?? (await this.#pick(target, context, unanswered && policy.hasEffect));
+      const connection = known ?? (await this.#pick(target, context, unanswered && hasEffect));
       if (connection === undefined) {
-        throw this.finalError(lastFailure, context, unanswered && policy.hasEffect);
+        throw this.finalError(lastFailure, context, unanswered && hasEffect);
       }
-      requireCluster(clusterId, connection, unanswered && policy.hasEffect);
-      requireCluster(context.clusterId, connection, unanswered && policy.hasEffect);
+      requireCluster(clusterId, connection, unanswered && hasEffect);
+      requireCluster(context.clusterId, connection, unanswered && hasEffect);
       if (tries > 0 && counter !== undefined) counter.retries += 1;
-      const sentMs = policy.skipsSendTime ? -Infinity : this.#router.clock.bootMs();
+      const sentMs = needsSendTime ? this.#router.clock.bootMs() : -Infinity;
       const attempt = await connection.request(request, context);
       if (attempt.kind === "answered" && attempt.body.kind !== "failed") {
         this.#router.servedBy(connection, "revision" in attempt.body ? attempt.body.revision : 0);
@@ -142,13 +145,13 @@ export class Retrier {
       if (isTransient(failure)) lastFailure = failure;
       // If the attempt failed only because the call was cancelled, keep the previous error for the report.
       else if (context.ended === undefined) lastFailure = undefined;
-      const outcome = unanswered && policy.hasEffect ? "unknown" : "none";
+      const outcome = unanswered && hasEffect ? "unknown" : "none";
       // Retry only on this cluster. It may have executed the request, and another cluster would not recognize the retry
       // as a duplicate.
       if (outcome === "unknown") clusterId = connection.clusterId;
       // The next iteration throws the error that matches the reason for the cancellation.
       if (context.ended !== undefined) continue;
-      if (isFinal(failure) || (policy.resend === "ifNone" && mayRunTwice(failure))) {
+      if (isFinal(failure) || (effect === "once" && mayRunTwice(failure))) {
         throw errorOf(failure, outcome);
       }
     }
@@ -248,9 +251,17 @@ function mayRunTwice({ code, outcome }: Failure): boolean {
   return outcome === "unknown" && code !== "TRANSFER_FAILED";
 }
 
+function expected<Body>(request: RequestBody, reply: CallResult): CallResult<Body> {
+  const { body } = reply;
+  if (body.kind === requestSpecs[request.kind].response) return reply as CallResult<Body>;
+  if (body.kind !== "compacted" || !("revision" in request)) throw unexpectedResponse(request.kind, body);
+  throw new CompactedError(`the read needs revision ${request.revision}`, body.oldestRevision);
+}
+
 /** Returns the error for a response of the wrong kind, which indicates a faulty or incompatible node. */
-export function unexpectedResponse(detail: string, response: SuccessBody, outcome: Outcome): QuorateError {
-  const message = `Unexpected response "${response.kind}" to ${detail}.`;
+export function unexpectedResponse(kind: RequestBody["kind"], response: ResponseBody): QuorateError {
+  const outcome = requestSpecs[kind].effect === "none" ? "none" : "unknown";
+  const message = `Unexpected response "${response.kind}" to the request "${kind}".`;
   return new QuorateError("PROTOCOL_MISMATCH", message, { outcome });
 }
 
@@ -269,22 +280,24 @@ export interface RequestPorts {
   readonly requestTimeoutMs: number;
 }
 
-/** The policy for reads, which any node can serve. */
-export const reading: CallPolicy = {
-  target: "home",
-  resend: "always",
-  hasEffect: false,
-  skipsSendTime: true,
-};
-
-/** The policy for long polls that any current node can serve. */
-export const awaitingChanges: CallPolicy = { ...reading, target: "current" };
-
 /** Runs `body` as one tracked call, with the caller's signal and timeout. */
 export function runCall<T>(
   ports: RequestPorts,
-  options: RequestOptions,
+  options: BoundOptions,
   body: (context: CallContext) => Promise<T>,
 ): Promise<T> {
   return ports.calls.run(callOptions(options, ports.requestTimeoutMs), body);
+}
+
+/** Sends one request as a tracked call. */
+export function query<Kind extends RequestBody["kind"]>(
+  ports: RequestPorts,
+  body: RequestOf<Kind>,
+  options: BoundOptions,
+  policy?: CallPolicy,
+): Promise<CallResult<ResponseTo<Kind>>> {
+  const { calls, retrier } = ports;
+  const call = callOptions(options, ports.requestTimeoutMs);
+  const send = (context: CallContext) => retrier.call<Kind>(body, context, policy);
+  return requestSpecs[body.kind].class === "longPoll" ? calls.wait(call, send) : calls.run(call, send);
 }

@@ -15,7 +15,7 @@
  */
 
 import { type Clock, errorText, QuorateError, type Random, withTimeout } from "@quorate/base";
-import type { ReportedStatus } from "@quorate/protocol";
+import type { ReportedStatus, Target } from "@quorate/protocol";
 import { ClusterChoice } from "./clusterChoice.ts";
 import type { Connection, ConnectionLimits } from "./connection.ts";
 import { CallContext } from "./context.ts";
@@ -50,9 +50,6 @@ export interface RouterOptions {
   /** Keeps the warnings of nodes out of errors. Set it if an error becomes such a warning, and would quote itself. */
   readonly omitsWarnings?: boolean;
 }
-
-/** `current` is the home node too, but only while it is current. Requests that wait for changes need that. */
-export type Target = "leader" | "home" | "current";
 
 export type StatusResult =
   | ({ readonly kind: "answered" } & NodeStatus)

@@ -304,7 +304,7 @@ export class CommandStream {
     this.#router.servedBy(connection, 0);
     calls.forEach((call, at) => {
       if (responses.length === calls.length) this.#answered(call, responses[at] as WriteResponse, nowMs);
-      else this.#fail(call, unexpectedResponse("a write", body, "unknown"));
+      else this.#fail(call, unexpectedResponse("execute", body));
     });
   }
 

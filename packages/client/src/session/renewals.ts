@@ -9,7 +9,7 @@
 import { type Clock, type Logger, partitionPoint, QuorateError, TaskSet, Timer } from "@quorate/base";
 import { type LeaseSet, maxRenewalsPerRequest } from "@quorate/protocol";
 import { CallContext } from "../rpc/context.ts";
-import { type CallPolicy, type Retrier, unexpectedResponse } from "../rpc/retry.ts";
+import type { Retrier } from "../rpc/retry.ts";
 
 export interface Renewable {
   readonly id: number;
@@ -34,8 +34,6 @@ export interface RenewalPorts {
   readonly logger: Logger;
 }
 
-/** Renewals are idempotent. */
-export const renewing: CallPolicy = { target: "leader", resend: "always", hasEffect: false };
 /** Each renewal interval is divided into this many time slots. Due times are rounded down to the start of a slot. */
 const renewalSteps = 16;
 /** Caps the renewal timeout for long or infinite TTLs. */
@@ -155,11 +153,10 @@ export class Renewals {
         sessions: sessions.map(({ id }) => id),
         versions: known.map(({ version }) => version),
       },
-      // The sessions in a batch have the same cluster id, because every session ends if the cluster is replaced.
-      { ...renewing, clusterId: sessions[0]?.options.clusterId },
       context,
+      // The sessions in a batch have the same cluster id, because every session ends if the cluster is replaced.
+      { clusterId: sessions[0]?.options.clusterId },
     );
-    if (body.kind !== "renewedAll") throw unexpectedResponse("a renewal", body, "none");
     const excluded = new Set(body.excluded);
     for (const [at, session] of sessions.entries()) {
       if (excluded.has(session.id)) void session.renewIndividually(context.remainingMs);

@@ -18,13 +18,13 @@ import {
   TaskSet,
   within,
 } from "@quorate/base";
-import type { Command, LeaseSet, RequestBody, SessionLease } from "@quorate/protocol";
+import type { Command, LeaseSet, RequestOf, SessionLease } from "@quorate/protocol";
 import { CallContext } from "../rpc/context.ts";
-import { type CallPolicy, type Retrier, unknownAdvice } from "../rpc/retry.ts";
+import { type Retrier, unknownAdvice } from "../rpc/retry.ts";
 import type { Router } from "../rpc/router.ts";
 import { CommandStream } from "./commandStream.ts";
 import { guaranteedMs } from "./deadline.ts";
-import { type Renewable, type Renewals, renewing } from "./renewals.ts";
+import type { Renewable, Renewals } from "./renewals.ts";
 import type { Executed } from "./writer.ts";
 
 export interface SessionPorts {
@@ -103,7 +103,6 @@ export class ClientSession implements Renewable {
   /** Set if the cluster did not allow `close`. */
   closeDenial: QuorateError | undefined;
   readonly #ports: SessionPorts;
-  readonly #renewing: CallPolicy;
   readonly #subscribers: InFlightMap<number, LeaseSubscriber> = new InFlightMap();
   /** The acquires for which the session keeps a long poll open. */
   readonly #polled: Set<number> = new Set();
@@ -132,7 +131,6 @@ export class ClientSession implements Renewable {
     this.id = id;
     this.options = options;
     this.stream = new CommandStream(ports, id, options);
-    this.#renewing = { ...renewing, clusterId: options.clusterId };
     this.#confirmedMs = options.openedMs;
     ports.renewals.add(this);
   }
@@ -289,20 +287,13 @@ export class ClientSession implements Renewable {
     // Fetch the lease set if the session has ever had a lease, even if it has none now. The periodic, batched renewals
     // need the current version of that set.
     const hasLeases = this.#subscribers.size > 0 || known.version > 0;
-    const body: RequestBody = hasLeases
+    const body: RequestOf<"renew" | "keepAlive"> = hasLeases
       ? { kind: "renew", session: this.id, version: known.version }
       : { kind: "keepAlive", session: this.id };
-    const reply = await this.#ports.retrier.call(body, this.#renewing, context);
+    const reply = await this.#ports.retrier.call(body, context, { clusterId: this.options.clusterId });
     if (this.hasEnded) return;
-    if (reply.body.kind === "keptAlive") {
-      if (reply.body.alive) this.#confirm(reply.sentMs);
-      else this.end();
-    }
-    if (reply.body.kind !== "sessionState") return;
-    if (!reply.body.alive) {
-      this.end();
-      return;
-    }
+    if (!reply.body.alive) return this.end();
+    if (reply.body.kind === "keptAlive") return this.#confirm(reply.sentMs);
     // Use the lease set that this response confirms. `#set` may already hold a newer version.
     const set = reply.body.set ?? known;
     this.renewed(reply.sentMs, set);
@@ -468,9 +459,9 @@ export class ClientSession implements Renewable {
 
   async #pollOnce(context: CallContext): Promise<void> {
     const { version } = this.#set;
-    const body: RequestBody = { kind: "awaitSession", session: this.id, version };
-    const reply = await this.#ports.retrier.call(body, this.#renewing, context);
-    if (this.hasEnded || reply.body.kind !== "sessionState") return;
+    const body = { kind: "awaitSession", session: this.id, version } as const;
+    const reply = await this.#ports.retrier.call(body, context, { clusterId: this.options.clusterId });
+    if (this.hasEnded) return;
     const { alive, set } = reply.body;
     if (set !== undefined) this.#updateLeases(set);
     // A new leader may answer a poll from stale state. If the response reports an ended session or an older lease set,

@@ -1,6 +1,6 @@
 /** The Lease service. TTLs are in seconds. */
 
-import { invariant, randomHex } from "@quorate/base";
+import { randomHex } from "@quorate/base";
 import { maxAliasedSessionTtlMs, mayRead } from "@quorate/protocol";
 import { etcdError, expectResult } from "../errors.ts";
 import type { RequestOf, ResponseOf } from "../wire/schema.ts";
@@ -50,7 +50,7 @@ export async function timeToLive(
   await context.backend.catchUp();
   const lease = context.backend.lease(ID);
   const time = lease && (await context.leader.request({ kind: "sessionTime", session: lease.session }));
-  if (lease === undefined || time?.kind !== "sessionTime" || time.remainingMs < 0) {
+  if (lease === undefined || time === undefined || time.remainingMs < 0) {
     return { header: context.header(), ID, TTL: -1 };
   }
   const keys = request.keys ? await context.step(() => lease.keys()) : [];
@@ -84,9 +84,6 @@ export async function leases(context: Context): Promise<ResponseOf<"LeaseLeases"
   for (const page of pagesOf(context.backend.leases())) {
     const sessions = page.map(([, session]) => session);
     const response = await context.leader.request({ kind: "sessionExpiries", sessions });
-    invariant(response.kind === "sessionExpiries", "the response matches the request", {
-      kind: response.kind,
-    });
     await context.step(() => {
       for (const [at, [ID, session]] of page.entries()) {
         const expiryMs = response.expiriesMs[at] ?? -1;
@@ -141,7 +138,7 @@ export function keepAliveStream(context: Context, call: Call<"LeaseKeepAlive">):
 async function renew(context: Context, id: bigint, isCaughtUp = false): Promise<number> {
   const lease = context.backend.lease(id);
   const response = lease && (await context.leader.request({ kind: "keepAlive", session: lease.session }));
-  if (lease !== undefined && response?.kind === "keptAlive" && response.alive) return lease.ttlMs / 1_000;
+  if (lease !== undefined && response?.alive) return lease.ttlMs / 1_000;
   if (isCaughtUp) return 0;
   // The lease may have just been granted, and this node may not have applied the grant yet.
   await context.backend.catchUp();

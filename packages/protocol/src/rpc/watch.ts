@@ -14,34 +14,22 @@ import {
   nonNegative,
   oneOf,
   orUndefined,
-  type UnionOf,
+  type ValueOf,
 } from "@quorate/base/pure";
 import { pairOverheadBytes } from "../limits.ts";
 import { type ByteString, keyField, keyRange, pairField, type StoredKeyValue } from "../types.ts";
 
-/** `watchCredit` and `unwatch` get no response. */
-export const watchRequests = {
-  watch: {
-    range: keyRange,
-    /** The first revision to deliver, or 0 to start after all acknowledged writes. */
-    from: nonNegative,
-    filter: oneOf(["all", "puts", "deletes"]),
-    /** Includes the previous entry with each change. */
-    previous: boolean,
-  },
-  /** Reports the total bytes that the client has consumed from this stream. */
-  watchCredit: { watch: nonNegative, consumedBytes: nonNegative },
-  /**
-   * Closes a stream or cancels a long poll. `watch` is the id of the request that started it. Responses in flight may
-   * still arrive.
-   */
-  unwatch: { watch: nonNegative },
+export const watchFields = {
+  range: keyRange,
+  /** The first revision to deliver, or 0 to start after all acknowledged writes. */
+  from: nonNegative,
+  filter: oneOf(["all", "puts", "deletes"]),
+  /** Includes the previous entry with each change. */
+  previous: boolean,
 };
 
-export type WatchMessage = UnionOf<typeof watchRequests>;
-export type WatchRequest = Extract<WatchMessage, { readonly kind: "watch" }>;
 /** Selects the changes that a watch delivers. */
-export type WatchFilter = WatchRequest["filter"];
+export type WatchFilter = ValueOf<typeof watchFields.filter>;
 
 /** One key's change in a revision. */
 export interface WatchedChange {

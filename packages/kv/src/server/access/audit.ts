@@ -8,7 +8,7 @@ import {
   peekCommandKind,
   type RequestBody,
   type ResponseBody,
-  requestRules,
+  requestSpecs,
   textOfByteString,
 } from "@quorate/protocol";
 
@@ -142,7 +142,7 @@ function adminActionOf(
   isForeignAlias: (alias: bigint) => boolean,
 ): RequestBody | Command | undefined {
   if (body.kind !== "execute") {
-    const rule = requestRules[body.kind];
+    const rule = requestSpecs[body.kind].access;
     const isAudited = rule === "backup" || rule === "admin" || rule === "peer";
     return isAudited && !unaudited.has(body.kind) ? body : undefined;
   }

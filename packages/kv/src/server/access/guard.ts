@@ -6,7 +6,7 @@ import {
   type Proposal,
   type RequestBody,
   type Requirement,
-  requestRules,
+  requestSpecs,
   type User,
 } from "@quorate/protocol";
 import type { RaftNode } from "@quorate/raft";
@@ -54,11 +54,11 @@ export class Guard {
     return this.#check((user) => denial(this.#ports.store, user, required));
   }
 
-  /** Like `lacks`, but looks up the request's requirements in `requestRules`. */
+  /** Like `lacks`, but looks up the request's requirements in `requestSpecs`. */
   lacksFor(body: RequestBody): string | undefined {
     const { store } = this.#ports;
     return this.#check((user) => {
-      const rule = requestRules[body.kind] as AccessRule<RequestBody>;
+      const rule = requestSpecs[body.kind].access as AccessRule<RequestBody>;
       if (typeof rule === "string") return denial(store, user, rule);
       const required = rule(body);
       return denial(store, user, required) ?? this.#sessionDenial(user, required);

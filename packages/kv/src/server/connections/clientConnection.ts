@@ -23,12 +23,12 @@ import {
 } from "@quorate/base";
 import {
   idKey,
-  longPollKinds,
   type Request,
   type RequestBody,
   type RequestCounter,
   type RequestCounts,
   type ResponseBody,
+  requestSpecs,
 } from "@quorate/protocol";
 import { requestBytes, responseBytes } from "@quorate/transport/links";
 import { type Resource, unitsOf } from "../access/accounts.ts";
@@ -514,6 +514,7 @@ export class ClientConnection {
 }
 
 function kindOf({ kind }: UnaryRequest): Pending["kind"] {
-  if (longPollKinds.has(kind)) return "wait";
-  return kind === "keepAlive" || kind === "renew" || kind === "renewAll" ? "keepAlive" : "request";
+  const spec = requestSpecs[kind];
+  if (spec.class === "longPoll") return "wait";
+  return spec.class === "renewal" ? "keepAlive" : "request";
 }
