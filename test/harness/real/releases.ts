@@ -120,10 +120,8 @@ const patch: readonly Edit[] = [
   [
     "kv/src/server/handlers/dispatch.ts",
     'case "listAccess":',
-    `case "getBanner": {
-      const read = () => respond({ kind: "banner", text: this.#ports.host.store.banner });
-      return this.#reads.add(read, (error) => respond(this.failed(error)));
-    } $&`,
+    `case "getBanner":
+      return this.#linearizable(context, () => ({ kind: "banner", text: this.#ports.host.store.banner })); $&`,
   ],
 
   // The client's methods.

@@ -7,7 +7,7 @@
 import { ConnectionRefusedError, QuorateError, withTimeout } from "@quorate/base";
 import { type Connection, type ConnectionLimits, type ConnectionPorts, dialNode } from "./connection.ts";
 import { CallContext } from "./context.ts";
-import type { EndpointSet } from "./discovery.ts";
+import type { EndpointSet } from "./endpointSet.ts";
 
 /** A firewall may drop packets silently, so a relay is tried long before the direct attempt times out. */
 const directHeadStartMs = 250;

@@ -10,7 +10,7 @@ import {
 } from "@quorate/base";
 import type { Connection, ConnectionPorts } from "./connection.ts";
 import { Dialer, type DialerOptions } from "./dialer.ts";
-import type { EndpointSet } from "./discovery.ts";
+import type { EndpointSet } from "./endpointSet.ts";
 
 export interface PoolPorts extends ConnectionPorts {
   readonly logger: Logger;

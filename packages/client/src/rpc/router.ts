@@ -19,18 +19,14 @@ import type { ReportedStatus, Target } from "@quorate/protocol";
 import { ClusterChoice } from "./clusterChoice.ts";
 import type { Connection, ConnectionLimits } from "./connection.ts";
 import { CallContext } from "./context.ts";
-import {
-  Discovery,
-  type DiscoveryResult,
-  EndpointSet,
-  hedge,
-  shuffle,
-  WarmConnections,
-} from "./discovery.ts";
+import { Discovery, type DiscoveryResult } from "./discovery.ts";
+import { EndpointSet } from "./endpointSet.ts";
+import { hedge, shuffle } from "./hedge.ts";
 import { ConnectionPool, type PoolPorts, slowStepMs } from "./pool.ts";
 import { formatStatus, leads, likelySuccessor } from "./reportedStatus.ts";
 import { HomeRoute, LeaderRoute, type NodeStatus } from "./routes.ts";
 import { isRelated, surveyClusters } from "./survey.ts";
+import { WarmConnections } from "./warmConnections.ts";
 
 export interface RouterPorts extends PoolPorts {
   readonly random: Random;
