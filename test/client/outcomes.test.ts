@@ -2,7 +2,7 @@
 import { getEventListeners } from "node:events";
 import { afterEach, describe, expect, it } from "vitest";
 import { settle } from "../transport/harness.ts";
-import { advance, errorFrom, FakeCluster, failed } from "./fakeCluster.ts";
+import { advance, errorFrom, FakeCluster, failed, type Reaction } from "./fakeCluster.ts";
 
 const mayTakeEffect = "may still do so";
 
@@ -258,5 +258,39 @@ describe("an aborted leadership transfer", () => {
       (body.kind === "transfer" ? responses.shift() : undefined) ?? respond();
     const error = await errorFrom(advance(nodes.clock, 4_000, cluster.transferLeadership()));
     expect(error).toMatchObject({ code: "PROTOCOL_MISMATCH", outcome: "unknown" });
+  });
+});
+
+describe("a command that is refused after a lost response", () => {
+  it.each(["break", "requestHandover"] as const)("has outcome unknown in lease.%s()", async (call) => {
+    nodes = await FakeCluster.start(1);
+    await using cluster = nodes.connect();
+    await cluster.kv.put("n", 0);
+    const reactions: Reaction[] = [
+      "hang up",
+      { kind: "executed", result: { kind: "refused", reason: "Busy." } },
+    ];
+    nodes.node("a").handler = ({ body }, respond) =>
+      (body.kind === "execute" ? reactions.shift() : undefined) ?? respond();
+    const error = await errorFrom(advance(nodes.clock, 1_000, cluster.lease[call]("x")));
+    expect(error).toMatchObject({ code: "OVERLOADED", outcome: "unknown" });
+  });
+});
+
+describe("a response of the wrong kind", () => {
+  it("fails the call, with outcome unknown only if the request has an effect", async () => {
+    nodes = await FakeCluster.start(1);
+    await using cluster = nodes.connect();
+    nodes.node("a").handler = ({ body }, respond) =>
+      body.kind === "status" ? respond() : { kind: "keptAlive", alive: true };
+    expect(await errorFrom(cluster.kv.get("n"))).toMatchObject({
+      code: "PROTOCOL_MISMATCH",
+      outcome: "none",
+      message: 'Unexpected response "keptAlive" to the request "get".',
+    });
+    expect(await errorFrom(cluster.upgrade())).toMatchObject({
+      code: "PROTOCOL_MISMATCH",
+      outcome: "unknown",
+    });
   });
 });
