@@ -220,7 +220,9 @@ describe("a watch", () => {
     expect(await errorFrom(kv.watch({ key: "k" }, { signal: abort.signal }).next())).toMatchObject({
       code: "ABORTED",
     });
-    expect(() => kv.watch({ key: "k" }, { from: 0 })).toThrow('The "from" option must be a revision');
+    expect(() => kv.watch({ key: "k" }, { from: 0 })).toThrow(
+      expect.objectContaining({ code: "INVALID_ARGUMENT", message: expect.stringMatching(/^from .* 0/) }),
+    );
   });
 
   it("ends when the cluster object closes", async () => {

@@ -39,14 +39,10 @@ function clusterUsers(ports: AccessPorts): ClusterUsers {
       return users.map(({ name, roles, tokens }) => ({ name, roles, tokens: tokens.map(({ id }) => id) }));
     },
     async add(name, options = {}) {
-      const { roles, withToken = true, ...request } = checkOptions("users.add", options);
+      const { roles = [], withToken = true, ...request } = checkOptions("users.add", options);
       const secret = randomHex(ports.random, secretDigits);
       const hashes = withToken ? [hashSecret(secret)] : [];
-      const id = await change(
-        ports,
-        { kind: "addUser", name, roles: arrayOf(roles, "roles"), hashes },
-        request,
-      );
+      const id = await change(ports, { kind: "addUser", name, roles, hashes }, request);
       return withToken ? formatToken(name, id, secret) : "";
     },
     async remove(name, options = {}) {
@@ -125,7 +121,7 @@ async function change(
 
 function permissionsOf(given: Permissions): Permission[] {
   return (["read", "write"] as const).flatMap((access) =>
-    arrayOf(given[access], access).map((text) => {
+    (given[access] ?? []).map((text) => {
       const prefix = prefixOf(text);
       requireSeparator("role", text);
       return { prefix, access };
@@ -138,11 +134,4 @@ function prefixOf(prefix: string): ByteString {
   const bytes = typeof prefix === "string" ? utf8ByteString(prefix) : undefined;
   if (bytes === undefined) throw invalidArgument("A prefix must be a string of valid Unicode.");
   return bytes;
-}
-
-function arrayOf(items: readonly string[] | undefined, option: string): string[] {
-  if (items !== undefined && !Array.isArray(items)) {
-    throw invalidArgument(`The option ${option} must be an array of strings.`);
-  }
-  return [...(items ?? [])];
 }

@@ -8,7 +8,7 @@ import {
   rejectUnknownOptions,
   showValue,
 } from "@quorate/base";
-import { listOf, parseValue, satisfying } from "@quorate/base/options";
+import { integer, listOf, parseValue, satisfying } from "@quorate/base/options";
 import {
   encodeProposal,
   type MembershipChange,
@@ -35,7 +35,6 @@ import type {
   TransferResult,
 } from "./api/cluster.ts";
 import type { RequestOptions } from "./api/types.ts";
-import { requireRevision } from "./encoding/lists.ts";
 import { collect, pacedRequests } from "./encoding/paging.ts";
 import { checkOptions } from "./options.ts";
 import type { BoundOptions } from "./rpc/context.ts";
@@ -51,15 +50,10 @@ export function clusterMembers(ports: RequestPorts): ClusterMembers {
     options: MemberChangeOptions = {},
   ): Promise<MemberList> => {
     const { ifIndex, ...request } = checkOptions(`members.${name}`, options);
-    if (ifIndex !== undefined && !(Number.isSafeInteger(ifIndex) && ifIndex >= 0)) {
-      throw invalidArgument(`ifIndex is ${ifIndex}; it must be the index returned by members.list().`);
-    }
     parseValue(listOf(withKind), actions, "actions");
     for (const action of actions) {
-      if (action.kind === "setTargetVoters" && !(Number.isSafeInteger(action.count) && action.count > 0)) {
-        throw invalidArgument(
-          `The target number of voters must be a positive integer, but is ${showValue(action.count)}.`,
-        );
+      if (action.kind === "setTargetVoters") {
+        parseValue(integer(1), action.count, "The target number of voters");
       }
       const problem = membershipChange.validate(action, "action");
       if (problem !== undefined) throw invalidArgument(`Invalid membership change: ${problem}.`);
@@ -115,9 +109,6 @@ async function listSessions(
   options: SessionListOptions,
 ): Promise<readonly SessionInfo[]> {
   const { cursor = 0, limit = Infinity } = options;
-  if (!Number.isSafeInteger(cursor + 1) || cursor < 0) {
-    throw invalidArgument(`The "cursor" option must be a session id, not ${cursor}.`);
-  }
   const request = pacedRequests(ports.clock, options);
   const items = await collect<SessionReport>(limit, async (last, wanted) => {
     const from = (last?.session ?? cursor) + 1;
@@ -212,15 +203,13 @@ export function maintenanceMethods(ports: RequestPorts & { readonly writer: Writ
     async compact(revision, given = {}) {
       // A revision is valid only in the cluster that issued it.
       const options = { ...checkOptions("cluster.compact", given), clusterId: ports.retrier.clusterId };
-      requireRevision("revision", revision);
+      parseValue(integer(1), revision, "revision");
       const executed = await execute(ports, { kind: "compact", revision }, options);
       return { revision: expectResult(executed, "done").revision };
     },
     async raiseRevision(revision, given = {}) {
       const options = checkOptions("cluster.raiseRevision", given);
-      if (requireRevision("revision", revision) > maxStartRevision) {
-        throw invalidArgument(`revision is ${revision}; it must be at most ${maxStartRevision}.`);
-      }
+      parseValue(integer(1, maxStartRevision), revision, "revision");
       const executed = await execute(ports, { kind: "raiseRevision", revision }, options);
       return { revision: expectResult(executed, "done").revision };
     },

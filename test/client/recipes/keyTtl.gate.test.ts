@@ -122,7 +122,10 @@ it("runs once() again after its retention, and leaves no key behind", async () =
     const cluster = world.connect("app");
     const run = (retentionMs = 1_000) =>
       cluster.once("job", (lease) => lease.checkpoint(1).then(() => 1), { retentionMs });
-    await expect(run(0)).rejects.toThrow("retentionMs is 0");
+    await expect(run(0)).rejects.toMatchObject({
+      code: "INVALID_ARGUMENT",
+      message: expect.stringMatching(/^retentionMs .* 0/),
+    });
     expect((await run()).ran).toBe(true);
     await world.sleep(900);
     expect((await run()).ran).toBe(false);

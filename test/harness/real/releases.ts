@@ -99,7 +99,7 @@ const patch: readonly Edit[] = [
   ],
   ["client/src/api/kv.ts", /interface PutOptions[^{]*{/, "$& readonly announce?: boolean;"],
   ["client/src/options.ts", "const expiring = {", "$& announce: boolean,"],
-  ["client/src/kv/store.ts", "...keyTtl(options.ttlMs),", "$& ...(options.announce && { announce: true }),"],
+  ["client/src/kv/store.ts", "...ttlOf(options),", "$& ...(options.announce && { announce: true }),"],
 
   // A new field in a list inside the response that every client needs first.
   ["protocol/src/rpc/admin.ts", /^import/m, importSince],

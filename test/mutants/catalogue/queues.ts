@@ -29,7 +29,7 @@ export const queues: readonly Mutant[] = [
     name: "a counter reads and writes in two steps",
     source: "an increment must be atomic",
     file: "packages/client/src/kv/store.ts",
-    find: "(await runOp(ports, { increment: key, by, ...keyTtl(ttlMs) }, rest)).value",
+    find: "(await runOp(ports, { increment: key, by, ...ttlOf(rest) }, rest)).value",
     replace:
       "{ const value = Number((await kv.get(key))?.value ?? 0) + by;\nawait kv.put(key, value);\nreturn value; }",
     killedBy: "test/client/recipes/counter.gate.test.ts",

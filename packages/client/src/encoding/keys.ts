@@ -1,6 +1,7 @@
 /** Validates keys and key sets, and converts them to bytes. */
 import { types } from "node:util";
 import { invalidArgument, propertiesOf, rejectUnknownOptions, showValue } from "@quorate/base";
+import { integer, parseValue, type Schema } from "@quorate/base/options";
 import {
   type ByteString,
   byteStringOf,
@@ -43,16 +44,11 @@ export function copyKey(key: Key): Key {
   return types.isUint8Array(key) ? new Uint8Array(key) : key;
 }
 
-/**
- * Validates the TTL of a key, and returns `{ ttlMs }`, or `{}` if there is no TTL. `name` identifies the option in
- * errors.
- */
+export const keyTtlMs: Schema<number> = integer(1, maxKeyTtlMs);
+
+/** Returns `{ ttlMs }`, or `{}` if there is no TTL. Throws if it is invalid. `name` identifies the option in errors. */
 export function keyTtl(ttlMs: number | undefined, name = "ttlMs"): { readonly ttlMs?: number } {
-  if (ttlMs === undefined) return {};
-  if (Number.isInteger(ttlMs) && ttlMs >= 1 && ttlMs <= maxKeyTtlMs) return { ttlMs };
-  throw invalidArgument(
-    `${name} is ${showValue(ttlMs)}; it must be an integer from 1 to ${maxKeyTtlMs} ms (ten years).`,
-  );
+  return ttlMs === undefined ? {} : { ttlMs: parseValue(keyTtlMs, ttlMs, name) };
 }
 
 /** Quotes and truncates a key for use in messages. */

@@ -1,5 +1,5 @@
-/** Validates the options of a list, and encodes its cursor. */
-import { invalidArgument, showValue } from "@quorate/base";
+/** Encodes the selection and the cursor of a list. */
+import { invalidArgument } from "@quorate/base";
 import {
   type ByteString,
   byteStringOf,
@@ -9,7 +9,6 @@ import {
   keyAfter,
   revisionFilters,
   type Selection,
-  sortTargets,
 } from "@quorate/protocol";
 import type { ListSelection } from "../api/kv.ts";
 
@@ -18,28 +17,11 @@ export type Order = "ascending" | "descending";
 const ascendingMark = "\x01a";
 const descendingMark = "\x01d";
 
-/** Validates list options, so that a typo does not silently select the opposite behaviour. */
-export function requireListOptions(order: unknown, keysOnly: unknown): void {
-  if (order !== "ascending" && order !== "descending") {
-    throw invalidArgument(`order must be "ascending" or "descending", not ${showValue(order)}.`);
-  }
-  if (typeof keysOnly === "boolean") return;
-  throw invalidArgument(`keysOnly must be true or false, not ${showValue(keysOnly)}.`);
-}
-
-export function requireRevision(name: string, revision: number): number {
-  if (Number.isSafeInteger(revision) && revision >= 1) return revision;
-  throw invalidArgument(`${name} is ${showValue(revision)}; it must be a positive integer.`);
-}
-
-/** Validates the sort target and the filters of a list. */
+/** Returns the sort target and the filters of a list. */
 export function selectionOf(options: ListSelection): Selection {
   const { sortBy = "key" } = options;
-  if (sortBy !== "key" && !sortTargets.includes(sortBy)) {
-    throw invalidArgument(`sortBy must be one of key, ${sortTargets.join(", ")}, not ${showValue(sortBy)}.`);
-  }
   const filters = revisionFilters.flatMap((name) =>
-    options[name] === undefined ? [] : [[name, requireRevision(name, options[name])]],
+    options[name] === undefined ? [] : [[name, options[name]]],
   );
   return { ...(sortBy !== "key" && { sortBy }), ...Object.fromEntries(filters) };
 }

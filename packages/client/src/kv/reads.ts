@@ -1,5 +1,5 @@
 /** Implements the reads of `cluster.kv`. */
-import { type Clock, errorCode, invalidArgument, showValue, yieldTurn } from "@quorate/base";
+import { type Clock, errorCode, invalidArgument, yieldTurn } from "@quorate/base";
 import {
   byteStringOf,
   type Consistency,
@@ -14,14 +14,7 @@ import type { ListOptions, Page, PagesOptions, ReadOptions } from "../api/kv.ts"
 import type { Key, KeyValue, RequestOptions } from "../api/types.ts";
 import { refusingConversion, refusingPairs } from "../encoding/habits.ts";
 import { keyBytes } from "../encoding/keys.ts";
-import {
-  cursorAfter,
-  rangeAfter,
-  rangeFrom,
-  requireListOptions,
-  requireRevision,
-  selectionOf,
-} from "../encoding/lists.ts";
+import { cursorAfter, rangeAfter, rangeFrom, selectionOf } from "../encoding/lists.ts";
 import { type Items, ListSize, pacedRequests } from "../encoding/paging.ts";
 import { keyValueOf, noValue } from "../encoding/values.ts";
 import { checkOptions } from "../options.ts";
@@ -43,7 +36,7 @@ export async function get<T>(
   const body: RequestOf<"get"> = {
     kind: "get",
     key: keyBytes(key, "key"),
-    consistency: consistencyOf(options),
+    consistency: options.consistency ?? "linearizable",
     ...revisionOption(options),
   };
   const { body: response } = await send(ports, body, options, policyOf(ports, body));
@@ -67,7 +60,7 @@ export async function count(ports: ReadPorts, options: ReadOptions, range: KeyRa
   const body = {
     kind: "list",
     ...page,
-    consistency: consistencyOf(options),
+    consistency: options.consistency ?? "linearizable",
     ...revisionOption(options),
   } as const;
   const { body: response } = await send(ports, body, options, policyOf(ports, body));
@@ -171,7 +164,6 @@ class RangeReader {
 
   constructor(ports: ReadPorts, options: ListOptions, whole: KeyRange, request: () => RequestOptions) {
     const { cursor, order = "ascending", keysOnly = false } = options;
-    requireListOptions(order, keysOnly);
     const selection = selectionOf(options);
     if (selection.sortBy !== undefined && cursor !== undefined) {
       throw invalidArgument(
@@ -181,9 +173,9 @@ class RangeReader {
     const resumed = cursor === undefined ? undefined : rangeFrom(whole, cursor, order);
     this.query = { range: resumed?.range ?? whole, reverse: order === "descending", keysOnly, ...selection };
     this.#ports = ports;
-    this.#consistency = consistencyOf(options);
+    this.#consistency = options.consistency ?? "linearizable";
     this.#request = request;
-    this.#revision = revisionOption(options).revision;
+    this.#revision = options.revision;
     this.#clusterId = resumed?.clusterId;
   }
 
@@ -243,7 +235,7 @@ class RangeReader {
 }
 
 function revisionOption({ revision }: ReadOptions): { readonly revision?: number } {
-  return revision === undefined ? {} : { revision: requireRevision("revision", revision) };
+  return revision === undefined ? {} : { revision };
 }
 
 /** A revision or a cursor is valid only in the cluster that issued it. */
@@ -254,9 +246,4 @@ function policyOf(
 ): CallPolicy | undefined {
   const clusterId = cursorCluster ?? (revision === undefined ? undefined : ports.retrier.clusterId);
   return clusterId === undefined ? undefined : { clusterId };
-}
-
-function consistencyOf({ consistency = "linearizable" }: ReadOptions): Consistency {
-  if (consistency === "linearizable" || consistency === "local") return consistency;
-  throw invalidArgument(`consistency must be "linearizable" or "local", not ${showValue(consistency)}.`);
 }

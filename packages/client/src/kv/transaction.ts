@@ -10,7 +10,7 @@ import {
   showValue,
   unreachable,
 } from "@quorate/base";
-import { boolean, parseValue } from "@quorate/base/options";
+import { parseOptions, parseValue } from "@quorate/base/options";
 import {
   type Compare,
   type CompareOperator,
@@ -33,6 +33,7 @@ import {
 } from "@quorate/protocol";
 import type {
   KeyValueStore,
+  PutOptions,
   Txn,
   TxnCompare,
   TxnHolds,
@@ -46,11 +47,11 @@ import type {
 } from "../api/kv.ts";
 import type { Fence, Key, KeySet, Value } from "../api/types.ts";
 import { refusingPairs } from "../encoding/habits.ts";
-import { keyBytes, keyTtl, rangeOf } from "../encoding/keys.ts";
-import { requireListOptions, selectionOf } from "../encoding/lists.ts";
+import { keyBytes, rangeOf } from "../encoding/keys.ts";
+import { selectionOf } from "../encoding/lists.ts";
 import { encodeValue, keyValueOf } from "../encoding/values.ts";
 import { leaseRefOf } from "../lease/fencedCalls.ts";
-import { anyNumber, fence as fenceOption, filters } from "../options.ts";
+import { fence as fenceOption, operationOptions } from "../options.ts";
 
 /** Makes `txn()` without arguments throw. In `txn().if(…)`, as with etcd's clients, a rejection would be unhandled. */
 export function refusingChains(txn: KeyValueStore["txn"]): KeyValueStore["txn"] {
@@ -126,25 +127,7 @@ function commonCluster(known: string | undefined, compare: TxnCompare): string |
 const maxOriginBytes = 33;
 const targets = ["version", "createRevision", "modRevision", "session", "value"] as const;
 
-const putNames = { value: true, attached: true, ttlMs: true } as const;
-const opNames = {
-  put: { put: true, ...putNames, prevKv: true, keepValue: true, keepSession: true },
-  putSequential: { putSequential: true, ...putNames },
-  increment: { increment: true, by: true, ttlMs: true },
-  delete: { delete: true, prevKv: true },
-  get: { get: true },
-  list: {
-    list: true,
-    limit: true,
-    order: true,
-    keysOnly: true,
-    revision: true,
-    count: true,
-    sortBy: true,
-    ...filters,
-  },
-} as const;
-const opKinds = Object.keys(opNames) as (keyof typeof opNames)[];
+const operations = Object.entries(operationOptions);
 const partNames: Record<keyof Txn, true> = { if: true, then: true, else: true };
 const holdsNames: Record<keyof TxnHolds, true> = { holds: true };
 const compareNames = { key: true, is: true, ...Object.fromEntries(targets.map((target) => [target, true])) };
@@ -227,31 +210,30 @@ function isKeySet(keys: Key | KeySet): keys is KeySet {
   return typeof keys === "object" && !ArrayBuffer.isView(keys);
 }
 
-/** Returns true if a boolean option of an operation is true. Throws if the option has the wrong type. */
-function isSet(op: object, name: "attached" | "prevKv" | "keepValue" | "keepSession" | "count"): boolean {
-  const value: unknown = Reflect.get(op, name);
-  return value !== undefined && parseValue(boolean, value, name);
+export function ttlOf({ ttlMs }: Pick<PutOptions, "ttlMs">): { readonly ttlMs: number } | undefined {
+  return ttlMs === undefined ? undefined : { ttlMs };
 }
 
 function encodeOp(op: TxnOp, depth: number, size: Size): TransactionOp {
   if (isRecord(op as unknown) && isNested(op)) return encodeLevel(op, depth + 1, size);
-  const [name, ...others] = opKinds.filter((name) => name in propertiesOf(op));
-  if (name === undefined || others.length > 0) {
+  const [named, ...others] = operations.filter(([name]) => name in propertiesOf(op));
+  if (named === undefined || others.length > 0) {
     throw invalidArgument(
       "A transaction operation must be exactly one of { put, value }, { putSequential, value }, { increment }, { delete }, { get }, { list } or { if, then, else }.",
     );
   }
+  const [name, set] = named;
   const call = `${name === "increment" ? "an" : "a"} ${name} in a transaction`;
-  rejectUndefinedConditions(op, { call, names: opNames[name], hintFor }, undefinedRemedies);
-  rejectUnknownOptions(op, { call, names: opNames[name], hintFor });
+  rejectUndefinedConditions(op, { call, names: set.entries, hintFor }, undefinedRemedies);
+  parseOptions(set, op, call, hintFor);
   if ("put" in op || "putSequential" in op) return encodePut(op);
   if ("increment" in op) {
-    const { increment, by = 1, ttlMs } = op;
-    return { kind: "increment", key: keyBytes(increment, "key of an increment"), by, ...keyTtl(ttlMs) };
+    const { increment, by = 1 } = op;
+    return { kind: "increment", key: keyBytes(increment, "key of an increment"), by, ...ttlOf(op) };
   }
   if ("get" in op) return { kind: "get", key: keyBytes(op.get, "key of a get") };
   if ("delete" in op) {
-    const previous = isSet(op, "prevKv") && ({ previous: true } as const);
+    const previous = op.prevKv && ({ previous: true } as const);
     if (isKeySet(op.delete)) return { kind: "deleteRange", range: deletedRange(op.delete), ...previous };
     return { kind: "delete", key: keyBytes(op.delete, "key of a delete"), ...previous };
   }
@@ -304,7 +286,6 @@ function encodeLevel(given: Txn, depth: number, size: Size): Transaction {
 
 function encodeList(op: TxnList): TransactionOp {
   const { limit = Infinity, order = "ascending", keysOnly = false } = op;
-  requireListOptions(order, keysOnly);
   return {
     kind: "list",
     range: rangeOf(op.list),
@@ -314,18 +295,14 @@ function encodeList(op: TxnList): TransactionOp {
     keysOnly,
     ...selectionOf(op),
     ...(op.revision !== undefined && { revision: op.revision }),
-    ...(isSet(op, "count") && { count: true }),
+    ...(op.count && { count: true }),
   };
 }
 
 function encodePut(op: TxnPut | TxnTouch | TxnSequentialPut): TransactionOp {
-  const keepValue = isSet(op, "keepValue");
-  const { value } = op as TxnPut;
+  const { value, attached, ttlMs, prevKv, keepValue, keepSession } = op as TxnPut & Partial<TxnTouch>;
   if (keepValue && value !== undefined) throw invalidArgument("keepValue cannot be combined with value.");
   const { bytes, format } = encodeValue(keepValue ? "" : value);
-  const attached = isSet(op, "attached");
-  if (op.ttlMs !== undefined) parseValue(anyNumber, op.ttlMs, "ttlMs");
-  const { ttlMs } = keyTtl(op.ttlMs);
   return {
     kind: "put",
     ...("put" in op
@@ -334,8 +311,8 @@ function encodePut(op: TxnPut | TxnTouch | TxnSequentialPut): TransactionOp {
     value: bytes,
     format,
     ...(attached ? { attached } : {}),
-    ...(isSet(op, "prevKv") && { previous: true }),
-    ...(isSet(op, "keepSession") && { keepSession: true }),
+    ...(prevKv && { previous: true }),
+    ...(keepSession && { keepSession: true }),
     ...(keepValue && { keepValue }),
     ...(ttlMs === undefined ? {} : { expiry: { ttlMs } }),
   };

@@ -13,11 +13,9 @@ import {
   backoffMs,
   type Cancel,
   type Clock,
-  invalidArgument,
   type Logger,
   onAbort,
   QuorateError,
-  showValue,
   sleep,
   Wakeup,
 } from "@quorate/base";
@@ -460,12 +458,6 @@ export class Watches {
   /** Throws `INVALID_ARGUMENT`, `CLOSED` or `OVERLOADED`. Later errors are reported through the iterator. */
   open(keys: KeySet, options: WatchOptions = {}): Watch<WatchEvent> {
     const { from = 0, prevKv = false, filter, progress = false, signal } = options;
-    if (options.from !== undefined && !(Number.isSafeInteger(from) && from >= 1)) {
-      throw invalidArgument(`The "from" option must be a revision (a positive integer), not ${from}.`);
-    }
-    if (filter !== undefined && filter !== "puts" && filter !== "deletes") {
-      throw invalidArgument(`filter must be "puts" or "deletes", not ${showValue(filter)}.`);
-    }
     const range = rangeOf(keys);
     if (this.#closeReason !== undefined) throw new QuorateError("CLOSED", this.#closeReason);
     if (this.#open.size >= maxWatches) {
