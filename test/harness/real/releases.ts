@@ -90,7 +90,6 @@ const patch: readonly Edit[] = [
   ["kv/src/server/costs/table.ts", "  addUser: small,", "$& setBanner: small,"],
 
   // A new field of a command.
-  ["protocol/src/commands/kv.ts", /^import/m, importSince],
   ["protocol/src/commands/kv.ts", "const put = {", `$& announce: since(${nextVersion}, flag),`],
   [
     "kv/src/machine/kv.ts",
