@@ -4,7 +4,7 @@ import type { AssembledNode } from "@quorate/node/internal";
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { NodeMetrics } from "../../packages/node/src/http/metrics.ts";
-import { WarningLog } from "../../packages/raft/src/node/warningLog.ts";
+import { WarningLog } from "../../packages/node/src/status/warningLog.ts";
 import { virtualClock } from "../harness/virtualClock.ts";
 
 const codesOf = (warnings: readonly Notice[]): string[] => warnings.map(({ code }) => code);
@@ -70,21 +70,16 @@ describe("the log of warnings", () => {
     const clock = virtualClock();
     const lines: string[] = [];
     const write = (_: unknown, message: string): void => void lines.push(message);
-    let current: readonly string[] = [];
-    const log = new WarningLog({
-      clock,
-      logger: { ...silentLogger, info: write, warn: write },
-      warnings: () => current.map((message) => notice(code, message)),
-      guard: (fn) => fn(),
-    });
-    log.start();
+    const log = new WarningLog(clock, { ...silentLogger, info: write, warn: write });
     /** Returns the lines that are logged while the node has `messages` for `seconds`. */
     const linesOf = (seconds: number, ...messages: readonly string[]): string[] => {
-      current = messages;
-      for (let second = 0; second < seconds; second += 1) clock.stall(1_000);
+      for (let second = 0; second < seconds; second += 1) {
+        clock.stall(1_000);
+        log.update(messages.map((message) => notice(code, message)));
+      }
       return lines.splice(0);
     };
-    return { log, clock, linesOf };
+    return { linesOf };
   }
 
   it("has each new warning, a reminder every hour, and the end, but no changed figure or short gap", () => {
@@ -101,12 +96,5 @@ describe("the log of warnings", () => {
     const { linesOf } = setUp("QUORUM_AT_RISK");
     const counts = [25, 25, 100, 31].map((seconds) => [linesOf(seconds, "risk"), linesOf(10)].flat().length);
     expect(counts).toEqual([0, 0, 2, 2]);
-  });
-
-  it("has a warning that arises just before the node stops", () => {
-    const { log, clock, linesOf } = setUp("ROLLED_BACK");
-    linesOf(0, "old copy");
-    log.stop();
-    expect([linesOf(0), clock.timers]).toEqual([["old copy"], 0]);
   });
 });

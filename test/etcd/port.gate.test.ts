@@ -12,6 +12,7 @@ import { connect as connectNative } from "@quorate/client";
 import type { ServerLimits } from "@quorate/kv";
 import { type JoinOptions, join } from "@quorate/node";
 import type { AssembledNode } from "@quorate/node/internal";
+import { notReadyText } from "@quorate/protocol";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import {
   issueAuthority,
@@ -324,12 +325,12 @@ it("answers health checks without a credential, and is live without a leader", a
   const paths = ["health", "readyz", "health?serializable=true", "livez"];
   const statuses = () => Promise.all(paths.map(async (path) => (await fetch(`${url}/${path}`)).status));
   expect(await statuses()).toEqual([200, 200, 200, 200]);
-  const leaderless = { ...node.raft.status(), notReadyReason: "This node has no leader." };
+  const leaderless = { ...node.raft.status(), notReadyReason: "noLeader" as const };
   using _ = vi.spyOn(node.raft, "status").mockReturnValue(leaderless);
   expect(await statuses()).toEqual([503, 503, 200, 200]);
   expect(await (await fetch(`${url}/health`)).json()).toEqual({
     health: "false",
-    reason: leaderless.notReadyReason,
+    reason: notReadyText("noLeader"),
   });
   expect(await buffer(check())).toEqual(hex("00000000020802"));
 });

@@ -3,6 +3,7 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { type Clock, QuorateError } from "@quorate/base";
 import { join } from "@quorate/node";
+import { warningOf } from "@quorate/protocol";
 import { memoryNetwork } from "@quorate/transport";
 import { describe, expect, it } from "vitest";
 import { DelayMonitor, type DelayOptions } from "../../packages/node/src/isolation/delayMonitor.ts";
@@ -122,9 +123,7 @@ describe("the delay monitor", () => {
     clock.stall(500);
     expect(monitor.warnings()).toEqual([]);
     for (let n = 0; n < 20; n += 1) clock.stall(500);
-    expect(monitor.warnings().map(String)).toEqual([
-      expect.stringMatching(/^EVENT_LOOP_DELAYED: .*400 ms.*"worker"/),
-    ]);
+    expect(monitor.warnings()).toEqual([warningOf({ code: "EVENT_LOOP_DELAYED", delayMs: 400 })]);
     pass(60_000);
     expect(monitor.warnings()).toEqual([]);
   });
@@ -136,8 +135,8 @@ describe("the delay monitor", () => {
       state.isPoolBusy = true;
       pass(1_500);
       expect(monitor.longestMs("threadPool")).toBe(1_000);
-      expect(monitor.warnings().map(String)).toEqual(
-        threadPool ? [expect.stringContaining('"process"')] : [],
+      expect(monitor.warnings()).toEqual(
+        threadPool ? [warningOf({ code: "THREAD_POOL_DELAYED", delayMs: 1_000 })] : [],
       );
     },
   );

@@ -1,12 +1,13 @@
 import { QuorateError } from "@quorate/base";
-import { isJoint } from "@quorate/raft";
+import { notReadyText } from "@quorate/protocol";
+import { isJoint, type LocalStatus } from "@quorate/raft";
 import type { VirtualWorld } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { servicesOf, VirtualCall } from "../etcd/virtual.ts";
 import { noticeWith } from "../harness/notices.ts";
 import { type Replicas, withReplicas } from "../harness/simulated/autopilot.ts";
 
-function reasonOf(fleet: Replicas, name: string): string | undefined {
+function reasonOf(fleet: Replicas, name: string): LocalStatus["notReadyReason"] | "down" {
   const { running } = fleet.host(name);
   return running === undefined ? "down" : running.raft.status().notReadyReason;
 }
@@ -71,7 +72,7 @@ describe("a node is ready", () => {
     started("1234", async ({ fleet, follower }) => {
       const closed = fleet.node(follower).close();
       await fleet.until(() => reasonOf(fleet, follower) !== undefined);
-      expect(reasonOf(fleet, follower)).toBe("This node is stopping.");
+      expect(reasonOf(fleet, follower)).toBe("stopping");
       expect(fleet.members).toBe("123+4");
       await closed;
     }));
@@ -89,7 +90,7 @@ describe("a node is ready", () => {
       world.inject({ kind: "hangingDisk", node: follower, forMs: 5_000 });
       await writeSome(fleet, leader);
       await world.sleep(2_500);
-      const stalled = "The disk of this node does not respond";
+      const stalled = notReadyText("diskStalled");
       expect(await fleet.node(follower).health()).toMatchObject({
         problems: [noticeWith("NODE_NOT_READY", stalled)],
         warnings: expect.arrayContaining([noticeWith("DISK_STALLED", stalled)]),
@@ -111,7 +112,7 @@ describe("a local read", () => {
       await untilReady(fleet, follower);
       fleet.kill(leader);
       await world.sleep(1_000);
-      expect(reasonOf(fleet, follower)).toBe("This node has no leader.");
+      expect(reasonOf(fleet, follower)).toBe("noLeader");
       expect(await read()).toMatchObject({ value: 1 });
     }));
 
@@ -131,7 +132,7 @@ describe("a local read", () => {
       const read = new VirtualCall(services, "Range").request({ ...range, serializable: true });
       const watch = new VirtualCall(services, "Watch").request({ create_request: range });
       await world.sleep(500);
-      expect(status.responses[0]?.errors).toContain("This node has no leader.");
+      expect(status.responses[0]?.errors).toContain(notReadyText("noLeader"));
       expect([read.responses, watch.responses]).toEqual([[], []]);
       await fleet.deploy(leader);
       await fleet.until(() => read.isEnded);

@@ -69,7 +69,7 @@ describe("a new cluster", () => {
       expect((await fleet.client.status()).version).toBe(nextVersion);
       await fleet.start("1", oldRelease);
       await fleet.until(() =>
-        /supports only cluster version 1/.test(fleet.node("n1").raft.status().warnings.map(toMessage).join()),
+        /supports only cluster version 1/.test(fleet.node("n1").node.status().warnings.map(toMessage).join()),
       );
       await fleet.stop("1");
       await fleet.start("3", newRelease);
@@ -131,7 +131,7 @@ describe("a rolling upgrade", () => {
 
       await fleet.start("n3", oldRelease);
       await fleet.until(() =>
-        /supports only cluster version 1/.test(fleet.node("n3").raft.status().warnings.map(toMessage).join()),
+        /supports only cluster version 1/.test(fleet.node("n3").node.status().warnings.map(toMessage).join()),
       );
       await fleet.stop("n3");
       fleet.wipe("n3");

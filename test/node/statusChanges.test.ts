@@ -1,11 +1,12 @@
-/** An isolated node sends its status to the application when `statusChanged` is called. Nothing polls it. */
+/** An isolated node sends its status to the application whenever the status is published. Nothing polls it. */
 
 import { silentLogger } from "@quorate/base";
 import { type AssembledNode, assembleNode, raftStatusOf } from "@quorate/node/internal";
-import type { NodeId, NodeStatus } from "@quorate/raft";
+import type { NodeId } from "@quorate/raft";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { memoryNetwork } from "@quorate/transport/links";
 import { expect, it, onTestFinished } from "vitest";
+import type { WordedStatus } from "../../packages/node/src/status/observable.ts";
 import { virtualClock } from "../harness/virtualClock.ts";
 import { seededRandom } from "../transport/harness.ts";
 
@@ -14,12 +15,12 @@ const peers = { a: "ws://a:1", b: "ws://b:1", c: "ws://c:1" };
 
 interface Replica {
   readonly assembled: AssembledNode;
-  /** The status after each call of `statusChanged`. */
-  readonly reports: NodeStatus[];
+  /** The status after each event and change of readiness. */
+  readonly reports: WordedStatus[];
   readonly faults: { isMuted: boolean };
 }
 
-function essentials({ notReadyReason, standing, role, term, leader, configuration }: NodeStatus) {
+function essentials({ notReadyReason, standing, role, term, leader, configuration }: WordedStatus) {
   return { notReadyReason, standing, role, term, leader, configuration };
 }
 
@@ -29,7 +30,7 @@ it("reports each change of readiness and leadership, and nothing while the clust
 
   async function start(id: string, seed: number): Promise<Replica> {
     const random = seededRandom(seed);
-    const reports = [] as NodeStatus[];
+    const reports = [] as WordedStatus[];
     const faults = { isMuted: false };
     const stores = { batches: new MemoryBatchStore(), slots: new MemorySlotFile() };
     const log = await openLog({
@@ -45,7 +46,6 @@ it("reports each change of readiness and leadership, and nothing while the clust
         clock,
         random,
         logger: silentLogger,
-        statusChanged: () => clock.defer(() => reports.push(raftStatusOf(assembled.node))),
         wrap: {
           machine: ({ machine }) => machine,
           transport(transport) {
@@ -64,6 +64,9 @@ it("reports each change of readiness and leadership, and nothing while the clust
         client: { requestTimeoutMs: 5_000, sessionTtlMs: 15_000, session: false },
       },
     );
+    assembled.local.observeStatus((change) => {
+      if (change !== "time") clock.defer(() => reports.push(raftStatusOf(assembled.node)));
+    });
     onTestFinished(() => void assembled.raft.close());
     return { assembled, reports, faults };
   }

@@ -95,7 +95,7 @@ const folderOrder: Readonly<Record<string, string>> = {
   "kv/src": "machine server",
   "kv/src/machine": "mvcc access queue snapshot",
   "kv/src/server": "access hosting costs tasks watches handlers connections",
-  "node/src": "raftMachine autopilot hosting jobs restore etcd isolation http dashboard",
+  "node/src": "status raftMachine autopilot hosting jobs restore etcd isolation http dashboard",
   "protocol/src": "commands rpc",
   "quorate/src": "fencing raft",
   "raft/src": "core ports node",

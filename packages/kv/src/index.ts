@@ -4,7 +4,7 @@ export type { AuditLog } from "./server/access/audit.ts";
 export type { Guard } from "./server/access/guard.ts";
 export { notCaughtUp, notLeader } from "./server/errors.ts";
 export { firstRevision } from "./server/firstRevision.ts";
-export { publicWarningCodes, reportedMembers } from "./server/handlers/dispatch.ts";
+export { reportedMembers } from "./server/handlers/dispatch.ts";
 export {
   type KnownVersions,
   type MemberRequest,
@@ -17,5 +17,6 @@ export { type ClientServer, createClientServer } from "./server/server.ts";
 export { createMachineHost, type MachineHost, withVersionCheck } from "./server/stateMachine.ts";
 export type { TermScope } from "./server/tasks/termScope.ts";
 export type { Lifelines, WitnessPorts } from "./server/tasks/witness.ts";
+export { publicWarningCodes } from "./server/warnings.ts";
 export { ServedWatch } from "./server/watches/hub.ts";
 export { WatchHubs } from "./server/watches/hubs.ts";

@@ -18,15 +18,16 @@ import {
   signalSkewMs,
 } from "@quorate/client/internal";
 import type { JobState, ReportedStatus } from "@quorate/protocol";
-import type { MemberId, NodeStatus } from "@quorate/raft";
+import type { MemberId } from "@quorate/raft";
 import { hasQuorum } from "@quorate/raft/quorum";
 import type { DepartureOptions } from "./lifecycle.ts";
 import { type CloseOptions, checkNodeOptions } from "./options.ts";
+import type { WordedStatus } from "./status/observable.ts";
 
 /** The embedded node, which may run in another thread or process. */
 export interface OwnNode {
   readonly address: string;
-  status(): NodeStatus;
+  status(): WordedStatus;
   setJobState(state: JobState): void;
   /** Stops the client, and then the node. */
   close(departure: DepartureOptions): Promise<void>;

@@ -3,12 +3,13 @@
  * with empty ones. The listeners and the local client, with its sessions and leases, are not affected.
  */
 
-import { cancellable, deferred, errorText, type Logger, QuorateError } from "@quorate/base";
+import { deferred, errorText, type Logger, type Notice, QuorateError } from "@quorate/base";
 import type { ClientServer, MachineHost } from "@quorate/kv";
 import type { CommandResult } from "@quorate/protocol";
-import type { NodeStatus, PeerAddress, RaftNode } from "@quorate/raft";
+import type { LocalStatus, PeerAddress, RaftNode } from "@quorate/raft";
 import type { AlarmScan } from "./jobs/jobAlarms.ts";
 import { stoppedMessage } from "./nodeControl.ts";
+import { ObservableStatus, type WordedStatus, worded } from "./status/observable.ts";
 
 /** The parts of a node that belong to one incarnation. */
 export interface NodeParts {
@@ -16,6 +17,11 @@ export interface NodeParts {
   readonly host: MachineHost;
   readonly server: ClientServer;
   readonly alarms: AlarmScan;
+}
+
+export interface RunningParts extends NodeParts {
+  /** Returns the warnings of all parts. */
+  warnings(): readonly Notice[];
 }
 
 export interface DepartureOptions {
@@ -27,10 +33,9 @@ export interface DepartureOptions {
 
 interface LifecyclePorts {
   readonly logger: Logger;
-  readonly statusChanged?: (() => void) | undefined;
   readonly onClosed?: (() => void) | undefined;
   /** Archives the data of the closed parts, and starts empty ones. */
-  startEmpty(old: NodeStatus, formerMembers: readonly PeerAddress[]): Promise<NodeParts>;
+  startEmpty(old: LocalStatus, formerMembers: readonly PeerAddress[]): Promise<RunningParts>;
   stopClient(reason: string, hasFailed: boolean): Promise<void>;
   closeListeners(): Promise<unknown>;
 }
@@ -38,16 +43,17 @@ interface LifecyclePorts {
 export class NodeLifecycle {
   /** See `NodeControl.closed`. */
   readonly closed: Promise<void>;
-  parts: NodeParts;
+  readonly status: ObservableStatus = new ObservableStatus(() => this.#currentStatus());
+  parts: RunningParts;
   readonly #ports: LifecyclePorts;
   #rejoining: Promise<void> | undefined;
   #closing: Promise<void> | undefined;
   #failure: unknown;
   readonly #closed = deferred();
 
-  constructor(ports: LifecyclePorts, parts: NodeParts) {
+  constructor(ports: LifecyclePorts, startParts: (status: ObservableStatus) => RunningParts) {
     this.#ports = ports;
-    this.parts = parts;
+    this.parts = startParts(this.status);
     this.closed = this.#closed.promise;
     // Awaiting `closed` is optional, so a rejection of `closed` must not be reported as unhandled.
     this.closed.catch(() => {});
@@ -55,20 +61,17 @@ export class NodeLifecycle {
   }
 
   /** The node as a whole is not closed while its parts are being replaced. */
-  status(): NodeStatus {
-    const status = this.parts.raft.status();
-    return this.#rejoining === undefined ? status : { ...status, standing: "rejoining" };
+  #currentStatus(): WordedStatus {
+    const { raft, warnings } = this.parts;
+    const status = raft.status();
+    return worded(this.#rejoining === undefined ? status : { ...status, standing: "rejoining" }, warnings);
   }
 
   /** Waits until the leader has answered the join request of a new node. If it rejects, the node is closed. */
   async untilAnswered(signal: AbortSignal | undefined): Promise<void> {
-    const { raft } = this.parts;
-    if (raft.status().standing !== "joining") return;
-    const standing = await cancellable<string>(signal, (resolve) =>
-      raft.observe((event) => event.kind === "standingChanged" && resolve(event.standing)),
-    );
-    if (standing === "closed") await this.closed;
-    if (standing !== undefined) return;
+    const answered = await this.status.until(({ standing }) => standing !== "joining", signal);
+    if (answered?.standing === "closed") await this.closed;
+    if (answered !== undefined) return;
     const message = "The start was aborted while the node waited for its seeds.";
     await this.close(message);
     throw new QuorateError("ABORTED", message, { outcome: "unknown", cause: signal?.reason });
@@ -107,7 +110,7 @@ export class NodeLifecycle {
       this.#rejoining = undefined;
     }
     this.#closeWithRaft();
-    this.#ports.statusChanged?.();
+    this.status.publish("event");
   }
 
   #closeWithRaft(): void {

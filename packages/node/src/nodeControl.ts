@@ -8,12 +8,12 @@ import {
   notice,
   QuorateError,
   type Standing,
-  sleep,
 } from "@quorate/base";
 import type { RequestOptions } from "@quorate/client";
 import { memberRoleOf } from "@quorate/client/internal";
-import { nodeIdOf, type NodeStatus as RaftNodeStatus } from "@quorate/raft";
+import { nodeIdOf } from "@quorate/raft";
 import { checkNodeOptions } from "./options.ts";
+import type { ObservableStatus, WordedStatus } from "./status/observable.ts";
 
 /** What the embedded node knows about itself and its cluster. To ask all nodes, use `cluster.status()`. */
 export interface NodeStatus {
@@ -73,69 +73,64 @@ export interface NodeControl {
 }
 
 /** A node in this thread, or the link to an isolated one. */
-interface ControlledNode extends Omit<NodeControl, "isReady" | "waitUntilReady" | "status"> {
-  status(): RaftNodeStatus;
-  /** The whole list, if `status()` has only a part. A probe of the readiness does not need it. */
-  readonly warnings?: () => readonly Notice[];
-}
+type ControlledNode = Omit<NodeControl, "isReady" | "waitUntilReady" | "status">;
 
 interface WaitPorts {
   readonly clock: Clock;
   readonly hold?: (() => Cancel) | undefined;
 }
 
-const readyPollMs = 20;
-const raftStatuses = new WeakMap<NodeControl, () => RaftNodeStatus>();
+const raftStatuses = new WeakMap<NodeControl, () => WordedStatus>();
 
-export function nodeControl({ warnings, ...node }: ControlledNode, ports: WaitPorts): NodeControl {
+export function nodeControl(node: ControlledNode, status: ObservableStatus, ports: WaitPorts): NodeControl {
   const ended = new AbortController();
   void Promise.allSettled([node.closed]).then(() => ended.abort());
   const control: NodeControl = {
     ...node,
     get isReady() {
-      return node.status().notReadyReason === undefined;
+      return status.current().notReadyReason === undefined;
     },
     waitUntilReady: (options) =>
-      waitUntilReady(node, ports.clock, ended.signal, options).finally(ports.hold?.()),
-    status: () => publicStatus(node.status(), warnings?.()),
+      waitUntilReady(node, status, ports.clock, ended.signal, options).finally(ports.hold?.()),
+    status: () => publicStatus(status.current()),
   };
-  raftStatuses.set(control, node.status);
+  raftStatuses.set(control, status.current);
   return control;
 }
 
 /** Returns the whole status of the Raft node, for tests and benchmarks. Do not change it. */
-export function raftStatusOf(node: NodeControl): RaftNodeStatus {
-  return raftStatuses.get(node)?.() as RaftNodeStatus;
+export function raftStatusOf(node: NodeControl): WordedStatus {
+  return raftStatuses.get(node)?.() as WordedStatus;
 }
 
 async function waitUntilReady(
   node: ControlledNode,
+  status: ObservableStatus,
   clock: Clock,
   ended: AbortSignal,
   given: RequestOptions = {},
 ): Promise<void> {
   const { signal, timeoutMs = Infinity } = checkNodeOptions("node.waitUntilReady", given);
-  const deadlineMs = clock.nowMs() + timeoutMs;
   using waiting = new AbortScope(signal, ended);
-  while (!waiting.ended) {
-    const { notReadyReason } = node.status();
-    if (notReadyReason === undefined) return;
-    if (clock.nowMs() >= deadlineMs) {
-      const message = `Node ${node.id} was not ready within ${timeoutMs} ms. ${notReadyReason}`;
-      throw new QuorateError("TIMED_OUT", message, { retryable: true });
-    }
-    await sleep(clock, readyPollMs, waiting);
-  }
+  if (timeoutMs < Infinity) waiting.onEnd(clock.after(timeoutMs, () => waiting.abort()));
+  if (!waiting.ended && (await status.until(({ notReadyReason }) => notReadyReason === undefined, waiting)))
+    return;
   if (signal?.aborted) {
     throw new QuorateError("ABORTED", "Aborted while waiting for the node to be ready.", {
       cause: signal.reason,
     });
   }
+  if (!ended.aborted) {
+    const { notReadyReason } = status.current();
+    if (notReadyReason === undefined) return;
+    const message = `Node ${node.id} was not ready within ${timeoutMs} ms. ${notReadyReason}`;
+    throw new QuorateError("TIMED_OUT", message, { retryable: true });
+  }
   await node.closed;
   throw new QuorateError("CLOSED", "This node is closed.");
 }
 
-function publicStatus(status: RaftNodeStatus, warnings = status.warnings): NodeStatus {
+function publicStatus(status: WordedStatus): NodeStatus {
   const { clusterId, standing, leader, term, commitIndex, appliedIndex, configuration, notReadyReason } =
     status;
   return {
@@ -154,7 +149,7 @@ function publicStatus(status: RaftNodeStatus, warnings = status.warnings): NodeS
     learners: configuration?.learners.map(({ id }) => nodeIdOf(id)) ?? [],
     notReadyReason,
     // A warning from another thread no longer converts to a string.
-    warnings: warnings.map(({ code, message }) => notice(code, message)),
+    warnings: status.warnings.map(({ code, message }) => notice(code, message)),
   };
 }
 

@@ -24,11 +24,9 @@ const methods: NodeMethods = {
   async start(options) {
     const logger = { debug: log("debug"), info: log("info"), warn: log("warn"), error: log("error") };
     if (options.machines?.length) catchStrayErrorsOfThread();
-    running = await runNode(
-      { ...options, logger },
-      { stopClient, statusChanged, metrics: () => hostMetrics },
-    );
+    running = await runNode({ ...options, logger }, { stopClient, metrics: () => hostMetrics });
     const { node, local } = running;
+    local.observeStatus(statusChanged);
     link.beforePost = sendStatus;
     void node.closed
       .then(() => undefined, encode)
@@ -47,8 +45,6 @@ const methods: NodeMethods = {
   },
   metrics(metrics) {
     hostMetrics = metrics;
-    // The host calls this method each second, so the fields that change without an event need no timer.
-    isStatusDue = true;
   },
   setJobState: (state) => running.local.setJobState(state),
   close: (departure) => running.local.close(departure),
@@ -80,7 +76,7 @@ function sendStatus(): void {
 }
 
 function notifyStatus(): void {
-  link.notify("status", { ...running.local.status(), warnings: running.server.warnings() });
+  link.notify("status", { ...running.local.status() });
 }
 
 function log(level: keyof Logger): (fields: LogFields, message: string) => void {

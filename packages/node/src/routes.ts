@@ -10,7 +10,7 @@
 import { type Steps, scheduledSteps, type WorkQueue } from "@quorate/base";
 import { metricsType } from "@quorate/client/internal";
 import { type AuditLog, type Guard, notCaughtUp } from "@quorate/kv";
-import { type AccessLevel, revokedDrainMs } from "@quorate/protocol";
+import { type AccessLevel, notReadyText, revokedDrainMs } from "@quorate/protocol";
 import type { HttpRequest, HttpResponse, HttpRoutes } from "@quorate/transport";
 import { Dashboard, type DashboardSources } from "./dashboard/dashboard.ts";
 import { assetResponse, isMemberOrigin, pageResponse } from "./dashboard/page.ts";
@@ -85,7 +85,10 @@ export const httpRoutes: ReadonlyMap<string, Route> = new Map(
       handle: ({ sources }) =>
         probe(sources.node.status().standing === "closed" ? "This node is closed." : undefined),
     },
-    "/readyz": { access: "public", handle: ({ sources }) => probe(sources.raft.status().notReadyReason) },
+    "/readyz": {
+      access: "public",
+      handle: ({ sources }) => probe(notReadyText(sources.raft.status().notReadyReason)),
+    },
     "/metrics": {
       access: "monitor",
       handle: (node, request, guard) => ({

@@ -2,10 +2,10 @@
 
 import { rm } from "node:fs/promises";
 import { resolve } from "node:path";
-import { guardLogger, type Logger, notices, type Random, systemClock, systemRandom } from "@quorate/base";
+import { guardLogger, type Logger, type Notice, type Random, systemClock, systemRandom } from "@quorate/base";
 import { type ClusterMetrics, holdProcess, processHolder, processLifeline } from "@quorate/client/internal";
-import { latestClusterVersion } from "@quorate/protocol";
-import { incarnationOf, type LogStore, type NodeStatus } from "@quorate/raft";
+import { latestClusterVersion, warningOf } from "@quorate/protocol";
+import { incarnationOf, type LocalStatus, type LogStore } from "@quorate/raft";
 import { openDirectory, openStorage } from "@quorate/storage";
 import { archivePath, replaceDirectory } from "@quorate/storage/internal";
 import { type AssembledNode, assembleNode, type NodePorts } from "./assembleNode.ts";
@@ -14,7 +14,7 @@ import { withdrawUrl } from "./etcd/memberUrl.ts";
 import type { EtcdPort, EtcdPorts } from "./etcd/port.ts";
 import { loadMachines } from "./hosting/runner.ts";
 import { DelayMonitor } from "./isolation/delayMonitor.ts";
-import { isDedicatedProcess, memoryLimitBytes, memoryWarnings } from "./isolation/tuning.ts";
+import { isDedicatedProcess, memoryLimitBytes, neededMemoryBytes } from "./isolation/tuning.ts";
 import type { NodeParts } from "./lifecycle.ts";
 import { openLifelines } from "./lifelines.ts";
 import { networkOf } from "./network.ts";
@@ -23,7 +23,7 @@ import { NodeRoutes } from "./routes.ts";
 import { retryAtStartup } from "./startupRetry.ts";
 
 /** The application's side. An inline node needs only `onClosed`. */
-interface Host extends Pick<NodePorts, "stopClient" | "statusChanged" | "onClosed"> {
+interface Host extends Pick<NodePorts, "stopClient" | "onClosed"> {
   metrics?(): ClusterMetrics | undefined;
 }
 
@@ -82,14 +82,13 @@ export async function runNode(options: JoinSettings, host?: Host): Promise<Assem
       }),
       replaced: openRoutes,
       stopClient: host?.stopClient,
-      statusChanged: host?.statusChanged,
       onClosed: host?.onClosed,
       lifeline: processLifeline,
       warnsOfForgottenLeases: true,
       warnings: (quota) => [
         ...delays.warnings(),
-        ...notices("TOO_MANY_ARCHIVES", ...archives.warnings()),
-        ...notices("MEMORY_LOW", ...memoryWarnings(quota, memory)),
+        ...archives.warnings(),
+        ...memoryWarnings(quota, memory),
         ...(network.credentials?.warnings(clock.wallMs()) ?? []),
       ],
     },
@@ -103,6 +102,14 @@ export async function runNode(options: JoinSettings, host?: Host): Promise<Assem
   const stop = (): void => delays.stop();
   assembled.node.closed.then(stop, stop);
   return assembled;
+}
+
+/** Warns before the store fills, because all replicas hold the same data and would be killed together. */
+function memoryWarnings(quotaBytes: number, limitBytes: number): Notice[] {
+  const neededBytes = neededMemoryBytes(quotaBytes);
+  return neededBytes <= limitBytes
+    ? []
+    : [warningOf({ code: "MEMORY_LOW", quotaBytes, neededBytes, limitBytes })];
 }
 
 /** Names the directory, because an unexpected bootstrap often means that `dataDir` points to the wrong place. */
@@ -155,7 +162,7 @@ function delayMonitor({ isolation, hasPeers, dataDir, node }: ResolvedJoin): Del
  */
 async function archiveDirectory(
   { dataDir, nodeId }: ResolvedJoin,
-  old: NodeStatus,
+  old: LocalStatus,
   random: Random,
   logger: Logger,
 ): Promise<LogStore> {

@@ -26,4 +26,5 @@ export * from "./rpc/responses.ts";
 export type { Effect, RequestKind, Target } from "./rpc/row.ts";
 export * from "./rpc/watch.ts";
 export * from "./schedules.ts";
+export * from "./statusTexts.ts";
 export * from "./types.ts";

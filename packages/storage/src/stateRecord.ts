@@ -192,3 +192,14 @@ export function initialRecord(member: MemberId): StateRecord {
     rollbackReport: undefined,
   };
 }
+
+/** Why a node stops, and does not start again, after `LogStore.markDuplicate`. */
+export function duplicateClusterMessage(address: string): string {
+  return (
+    `This node has stopped for good, because it found another cluster with the same origin at ${address}, and both ` +
+    "could grant the same lock. Either the old cluster was still running after a restore or rebuild, or a backup " +
+    "was restored on several nodes instead of on one node only. To use this node's data, stop the other cluster for " +
+    "good, and then run `quorate rebuild` on this directory or restore again. To join the other cluster instead, " +
+    "start this node with an empty directory. No client has written to this node."
+  );
+}

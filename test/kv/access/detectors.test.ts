@@ -2,7 +2,7 @@
 import { silentLogger } from "@quorate/base";
 import { defaultServerLimits } from "@quorate/kv";
 import { viewOf, writeContent } from "@quorate/kv/machine";
-import { asPrincipal, type CommandOf } from "@quorate/protocol";
+import { asPrincipal, type CommandOf, warningOf } from "@quorate/protocol";
 import { clientHello } from "@quorate/transport/links";
 import { beforeEach, describe, expect, it } from "vitest";
 import { Witness } from "../../../packages/kv/src/server/tasks/witness.ts";
@@ -124,7 +124,7 @@ it("a witness watches only a share of its processes for one user, and says so", 
   start("writer", "f");
   await settle();
   expect([...watched].sort().join("")).toBe("01abcf");
-  expect(witness.warnings()).toEqual([expect.stringContaining('"reader" has its share of 2')]);
+  expect(witness.warnings()).toEqual([warningOf({ code: "WITNESS_FULL", user: "reader", limit: 2 })]);
   fixture.commit({ kind: "closeSession", session: first });
   witness.sessions.update(first);
   await settle();

@@ -17,7 +17,7 @@ import {
   type RequestBody,
   type ResponseBody,
 } from "@quorate/protocol";
-import type { NodeStatus } from "@quorate/raft";
+import type { LocalStatus } from "@quorate/raft";
 import { clientHello, hashSecret } from "@quorate/transport/links";
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import { hashState } from "../../../packages/kv/src/machine/index.ts";
@@ -317,14 +317,14 @@ describe("the audit log", () => {
   });
 
   it.each([
-    ["has no leader", { notReadyReason: "This node has no leader." }, true, 0],
+    ["has no leader", { notReadyReason: "noLeader" }, true, 0],
     ["has not caught up since its start", {}, false, 0],
     ["has not applied its whole log", { lastIndex: 999 }, true, 0],
     ["is up to date", {}, true, 1],
   ])(
     "records an unknown token only if it should be known: a follower that %s",
     (_, changes, hasCaughtUp, count) => {
-      const status = { ...fixture.node.status(), role: "follower", ...changes } as NodeStatus;
+      const status = { ...fixture.node.status(), role: "follower", ...changes } as LocalStatus;
       vi.spyOn(fixture.node, "status").mockReturnValue(status);
       fixture.node.hasCaughtUp = hasCaughtUp;
       expect(handshake({ kind: "token", token: formatToken("new", 999, secret) })).toBe("STARTING");

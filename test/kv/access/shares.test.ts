@@ -152,7 +152,7 @@ describe("in the store", () => {
     const { store } = fixture.host;
     const restoration = restoreContent();
     for (const chunk of writeContent(viewOf(store))) restoration.add(chunk);
-    expect(quotaWarning(restoration.finish())).toBe(quotaWarning(store) ?? "a warning");
+    expect(quotaWarning(restoration.finish())).toEqual(quotaWarning(store) ?? "a warning");
   });
 
   it("a user that fills the store with keys, messages and leases leaves room for others", () => {

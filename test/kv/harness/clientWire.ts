@@ -93,7 +93,7 @@ export function serverOf(
     { node, host, transport: { greet: async () => true }, clock, logger },
     { ...timing, configuredPeers, hasPeers: false, mayBootstrap: true },
   );
-  return createClientServer(
+  const server: ClientServer = createClientServer(
     { node, host, membership, network: memoryNetwork(), clock, logger },
     {
       ...revisions,
@@ -103,8 +103,10 @@ export function serverOf(
       configuredPeers,
       ...timing,
       limits: { ...defaultServerLimits, ...limits },
+      warnings: () => server.warnings(),
     },
   );
+  return server;
 }
 
 export function connect<Wire extends ClientWire>(

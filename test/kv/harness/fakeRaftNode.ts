@@ -11,10 +11,10 @@ import {
   type ConfigurationAt,
   type ConfigurationChange,
   type Index,
+  type LocalStatus,
   type LowDisk,
   type NodeEvent,
   type NodeId,
-  type NodeStatus,
   type QuorumTime,
   type RaftNode,
   type ReadPoint,
@@ -158,10 +158,10 @@ export class FakeRaftNode implements RaftNode<CommandResult> {
     return new Histogram().read();
   }
 
-  status(): NodeStatus {
+  status(): LocalStatus {
     return {
       member: this.member,
-      notReadyReason: this.#leads ? undefined : "This node has no leader.",
+      notReadyReason: this.#leads ? undefined : "noLeader",
       standing: "voter",
       discovered: [],
       initialVoters: 1,

@@ -9,6 +9,7 @@ import {
   viewOf,
   writeContent,
 } from "@quorate/kv/machine";
+import { warningOf } from "@quorate/protocol";
 import { beforeEach, describe, expect, it } from "vitest";
 import { due, expire, TestSession } from "./harness/leaseFixture.ts";
 import { createLog, type Log, put } from "./harness/log.ts";
@@ -109,7 +110,7 @@ describe("in the grace period", () => {
     const restored = restoredFrom(log.state);
     expect(restored.graceMs).toBe(graceMs);
     expect(hashState(restored)).toBe(hashState(log.state));
-    expect(graceWarning(restored)).toContain("takes up to 20000 ms more");
+    expect(graceWarning(restored)).toEqual(warningOf({ code: "GRACE_PERIOD", graceMs: 20_000 }));
     const digest = hashState(restored);
     beginGrace(restored, graceMs + 1);
     expect(hashState(restored)).not.toBe(digest);

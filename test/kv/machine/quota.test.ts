@@ -52,7 +52,7 @@ describe("the quota", () => {
     const results = Array.from({ length: 100 }, (_, n) => client.run(command(n)).kind);
     expect(results.at(-1)).toBe("quotaExceeded");
     expect(snapshotOf(log.state).length).toBeLessThan(2 * quotaBytes);
-    expect(quotaWarning(log.state)).toMatch(/uses are: \d+ bytes for leases \([^)]*\)\./);
+    expect(quotaWarning(log.state)?.message).toMatch(/uses are: \d+ bytes for leases \([^)]*\)\./);
     expect(log.run(put("key", new Uint8Array(70_000))).kind).toBe("quotaExceeded");
     expire(log, client);
     expect([log.state.leaseBytes, log.state.responseBytes]).toEqual([0, 0]);

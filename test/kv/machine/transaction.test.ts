@@ -175,7 +175,7 @@ describe("the quota", () => {
     expect(log.run(put("a", new Uint8Array(30_000))).kind).toBe("put");
     expect(quotaWarning(log.state)).toBeUndefined();
     expect(log.run(put("b", new Uint8Array(30_000))).kind).toBe("put");
-    expect(quotaWarning(log.state)).toContain("of its quota of 65536");
+    expect(quotaWarning(log.state)?.code).toBe("QUOTA_LOW");
     expectNothingChanged(log, put("c", new Uint8Array(10_000)), "quotaExceeded");
     expectNothingChanged(
       log,

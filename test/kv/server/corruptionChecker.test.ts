@@ -2,7 +2,7 @@ import { silentLogger, systemClock } from "@quorate/base";
 import { createMachineHost, type MachineHost } from "@quorate/kv";
 import type { MachineCode } from "@quorate/kv/machine";
 import { defaultThresholds } from "@quorate/kv/machine";
-import { type Command, encodeProposal } from "@quorate/protocol";
+import { type Command, encodeProposal, warningOf } from "@quorate/protocol";
 import { asIndex, asTerm, type Entry } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
 import { CorruptionChecker } from "../../../packages/kv/src/server/tasks/corruptionChecker.ts";
@@ -83,8 +83,8 @@ describe("the corruption checker", () => {
       host.machine.apply(entryOf(checkIntervalEntries + 1, leader.proposed[0] as Uint8Array));
     }
     expect(leader.checker.warning).toBeUndefined();
-    expect(follower.checker.warning).toContain(
-      "At entry 4096 the store of this node differed from that of the leader, a",
+    expect(follower.checker.warning).toEqual(
+      warningOf({ code: "STATE_DIVERGED", index: 4_096, leader: "a" }),
     );
   });
 

@@ -1,4 +1,4 @@
-import { type ByteString, byteStringOf, type GrantEnd } from "@quorate/protocol";
+import { type ByteString, byteStringOf, type GrantEnd, warningOf } from "@quorate/protocol";
 import { beforeEach, describe, expect, it } from "vitest";
 import {
   FlappingDetector,
@@ -28,7 +28,7 @@ describe("flapping detection", () => {
     expect(ends.names).toEqual(["x"]);
     end("x", "revoked", 2);
     expect(ends.warnings).toEqual([
-      expect.stringMatching(/^The lease "x" was lost 5 times within 5 minutes/),
+      warningOf({ code: "LEASE_FLAPPING", lease: "x", losses: 5, windowMs: 300_000 }),
     ]);
     clock.stall(flappingWindowMs + 1);
     expect([ends.names, ends.warnings]).toEqual([[], []]);
@@ -72,6 +72,6 @@ describe("flapping detection", () => {
 
   it("shows the lease name as Unicode text", () => {
     end(byteStringOf(Buffer.from("größe")), "expired", flappingLosses);
-    expect(ends.warnings[0]).toContain('"größe"');
+    expect(ends.warnings[0]?.message).toContain('"größe"');
   });
 });

@@ -3,9 +3,9 @@ import {
   asTerm,
   type Configuration,
   type ConfigurationChange,
+  type LocalStatus,
   memberId,
   type NodeId,
-  type NodeStatus,
   votersOnly,
 } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
@@ -32,7 +32,7 @@ function leader(configuration: Configuration, info: { configurationIndex: number
     configuration,
     configurationIndex: index,
     commitIndex: asIndex(info.commitIndex),
-  } as unknown as NodeStatus;
+  } as unknown as LocalStatus;
   return {
     calls,
     status: () => status,

@@ -7,9 +7,9 @@ import {
   encodeConfiguration,
   isMember,
   isVoter,
+  type LocalStatus,
   memberId,
   type NodeId,
-  type NodeStatus,
   nodeIdOf,
   type PeerStatus,
 } from "@quorate/raft";
@@ -123,7 +123,7 @@ it.each<[string, Partial<PeerStatus>, Partial<PeerStatus>, string | undefined]>(
     {
       node: {
         readIndex: () => expect.unreachable(),
-        status: () => status as unknown as NodeStatus,
+        status: () => status as unknown as LocalStatus,
         changeMembers: async (changes) => ({ index: made.push(...changes) as never, configuration }),
         transferLeadership: () => expect.fail("The leader is not stopping."),
       },

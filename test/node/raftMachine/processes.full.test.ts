@@ -1,9 +1,10 @@
 /** State machines on disk, on three real processes with the default options. */
+
 import { execFileSync } from "node:child_process";
 import { rmSync } from "node:fs";
-import type { NodeStatus } from "@quorate/raft";
 import { freePortBlock } from "quorate/internal/freePorts";
 import { expect, it } from "vitest";
+import type { WordedStatus } from "../../../packages/node/src/status/observable.ts";
 import { Example, testDirectory } from "../../harness/real/example.ts";
 import { quorateCommand } from "../../harness/real/nodeProcess.ts";
 import { pause, until } from "../../harness/real/waiting.ts";
@@ -40,7 +41,7 @@ it.for([
       if (!response.ok) throw new Error(await response.text());
       return (await response.json()) as T;
     }
-    const status = (at: number) => call<NodeStatus>(at, "/status");
+    const status = (at: number) => call<WordedStatus>(at, "/status");
     const ready = (at: number) =>
       until(`${at} is ready`, async () => !(await status(at)).notReadyReason, patient);
 

@@ -1,6 +1,5 @@
 import { describe, expect, it } from "vitest";
 import { rollBack, rotLog, wipeDirectory } from "../../../packages/sim-cluster/src/cluster/damage.ts";
-import { toMessage } from "../../harness/notices.ts";
 import {
   converge,
   followerOf,
@@ -27,7 +26,9 @@ describe("a directory that was wiped", () => {
     await sim.runFor(simulation, 8_000);
     const status = victim.running?.raft.status();
     expect(status?.standing).toBe("bootstrapping");
-    expect(status?.warnings.map(toMessage).join()).toMatch(/wiped/);
+    expect(status?.warnings).toContainEqual(
+      expect.objectContaining({ code: "REFUSED_BY_PEER", reason: expect.stringContaining("wiped") }),
+    );
     expect(await outcomeOf(simulation, simulation.workload.write(leaderOf(simulation), 1_000))).toBe(true);
     await converge(simulation);
   });
@@ -76,7 +77,7 @@ describe("an older copy of a directory", () => {
     cluster.crash(reporter, false);
     await restart(other);
     await restart(victim);
-    expect(victim.running?.raft.status().warnings.map(toMessage).join()).toMatch(/suspended/);
+    expect(victim.running?.raft.status().warnings.map(({ code }) => code)).toContain("ROLLED_BACK");
     expect(other.running?.raft.status()).toMatchObject({ leader: undefined });
     expect(verdict(simulation)).toBe("nothing violated");
   });

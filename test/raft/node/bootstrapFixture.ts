@@ -64,6 +64,7 @@ export function fakeLog(nodeId: string, incarnation: string): LogStore & { lifec
     rollbackReport: undefined,
     isRestoring: false,
     markDuplicate: () => Promise.resolve(),
+    duplicateMessage: () => "",
     setRestoring: () => Promise.resolve(),
     setRollbackReport: () => Promise.resolve(),
     checkpoint: () => Promise.resolve(),
@@ -129,7 +130,7 @@ export class BootstrapFixture {
         bootstrapRecords.push(bootstrap);
         standing.observe({ kind: "initialized" });
       },
-      warn: (message) => warnings.push(message),
+      rejectedBy: (_, reason) => warnings.push(reason),
     });
     const node = { member, log, process, standing, warnings, bootstrapRecords };
     this.nodes.set(member, node);

@@ -1,6 +1,6 @@
 /** Tests complete nodes with in-memory ports and the real clock. */
 import { QuorateError } from "@quorate/base";
-import type { LogStore, NodeId, NodeStatus } from "@quorate/raft";
+import type { LocalStatus, LogStore, NodeId } from "@quorate/raft";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { memoryNetwork } from "@quorate/transport";
 import { afterEach, describe, expect, it } from "vitest";
@@ -171,7 +171,7 @@ describe("a node", () => {
     });
     await expect(one.node.closed).rejects.toMatchObject({ code: "STATE_MACHINE_FAILED" });
     await expect(one.node.readIndex()).rejects.toBeInstanceOf(QuorateError);
-    const status: NodeStatus = one.node.status();
+    const status: LocalStatus = one.node.status();
     expect(status.standing).toBe("closed");
   });
 

@@ -53,7 +53,7 @@ const accused = (id: string) =>
   until("the claim", () =>
     at(id)
       .node.status()
-      .warnings.find(({ message }) => message.includes("False claim")),
+      .warnings.find((each) => each.code === "REFUSED_BY_PEER" && each.reason.includes("False claim")),
   );
 
 /** Stops a, and restarts b while an impostor listens at the address of a. */

@@ -5,6 +5,7 @@ export * from "./codec/field.ts";
 export * from "./codec/table.ts";
 export * from "./codec/values.ts";
 export * from "./codes.ts";
+export type * from "./conditions.ts";
 export * from "./histogram.ts";
 export * from "./invariant.ts";
 export * from "./lineage.ts";

@@ -1,7 +1,9 @@
 /** The JSON gateway, `/version`, `/metrics` and the health checks, over HTTP/1.1 and HTTP/2. */
+
 import { type IncomingMessage, STATUS_CODES } from "node:http";
 import type { Readable, Writable } from "node:stream";
 import { type Caller, scheduled } from "@quorate/base";
+import { notReadyText } from "@quorate/protocol";
 import { codes, EtcdError } from "../errors.ts";
 import { etcdVersion } from "../services/cluster.ts";
 import { JsonSplitter, json, jsonLines } from "../wire/json.ts";
@@ -60,10 +62,10 @@ export function serveHttp(
   } else if (url === "/health") {
     // Liveness probes set this parameter, so that the lack of a leader does not cause the node to be restarted.
     const isLiveness = new URLSearchParams(query).get("serializable") === "true";
-    const reason = isLiveness ? undefined : node.status().notReadyReason;
+    const reason = isLiveness ? undefined : notReadyText(node.status().notReadyReason);
     respond(response, reason === undefined ? 200 : 503, { health: String(reason === undefined), reason });
   } else if (url === "/livez" || url === "/readyz") {
-    const reason = url === "/livez" ? undefined : node.status().notReadyReason;
+    const reason = url === "/livez" ? undefined : notReadyText(node.status().notReadyReason);
     respondText(response, reason === undefined ? 200 : 503, "text/plain", `${reason ?? "ok"}\n`);
   } else if (path === undefined) {
     respondError(response, new EtcdError(codes.notFound, "Not Found"));

@@ -1,4 +1,5 @@
 /** The member list and the maintenance methods. */
+import { notReadyText } from "@quorate/protocol";
 import { membersOf, nodeIdOf } from "@quorate/raft";
 import type { Backend } from "../backend.ts";
 import { codes, EtcdError, etcdError } from "../errors.ts";
@@ -68,7 +69,7 @@ export async function status(context: Context): Promise<ResponseOf<"Status">> {
     raftAppliedIndex: appliedIndex,
     errors: [
       ...(leader === undefined ? [etcdError("noLeader").message] : []),
-      ...(notReadyReason === undefined ? [] : [notReadyReason]),
+      ...(notReadyReason === undefined ? [] : [notReadyText(notReadyReason)]),
       ...(backend.isFull() ? [`memberID:${numericId(member)} alarm:NOSPACE`] : []),
     ],
     isLearner: standing === "learner",

@@ -6,7 +6,8 @@
  * The state machine has no clock. Leaders measure the period and record the remaining time. When no time remains, the
  * leader ends the period with a command.
  */
-import { type CommandResult, defaultSessionTtlMs } from "@quorate/protocol";
+import type { Notice } from "@quorate/base/pure";
+import { type CommandResult, defaultSessionTtlMs, warningOf } from "@quorate/protocol";
 import type { ApplyContext, StoreState } from "./state.ts";
 
 /**
@@ -50,11 +51,6 @@ export function skipGracePeriod(context: ApplyContext): CommandResult {
 }
 
 /** Returns a status warning during the grace period. */
-export function graceWarning({ graceMs }: StoreState): string | undefined {
-  if (graceMs === 0) return undefined;
-  return (
-    `No lease is granted until the grace period ends, which takes up to ${graceMs} ms more. This cluster was ` +
-    "restored, and leases of the old cluster may still be in use. Requests for leases are queued until the " +
-    "period ends."
-  );
+export function graceWarning({ graceMs }: StoreState): Notice | undefined {
+  return graceMs === 0 ? undefined : warningOf({ code: "GRACE_PERIOD", graceMs });
 }

@@ -6,8 +6,14 @@
  * loads such a snapshot. Offline rebuilds and backups also only store these commands. The leader writes images to
  * the log, which replace the stored commands.
  */
-import { type Notice, notice } from "@quorate/base/pure";
-import { bytesOf, type CommandOf, type CommandResult, type MachineResult } from "@quorate/protocol";
+import type { Notice } from "@quorate/base/pure";
+import {
+  bytesOf,
+  type CommandOf,
+  type CommandResult,
+  type MachineResult,
+  warningOf,
+} from "@quorate/protocol";
 import { responseRefusal } from "./exactlyOnce.ts";
 import { bytesIn, emptyMachine, type HostedMachine, replaceBase, storeCommand } from "./hostedState.ts";
 import { type ApplyContext, rejected, type StoreState } from "./state.ts";
@@ -75,18 +81,13 @@ export function machineProblem(state: StoreState, name: string, version: number)
   const machine = state.machines.get(name);
   const needed = Math.max(version, machine?.version ?? 1);
   if ((state.machineCode.get(name)?.version ?? 0) < needed) {
-    return notice(
-      "MACHINE_MISSING",
-      `This node lacks version ${needed} of the machine ${JSON.stringify(name)}. Restart it with that version in its "machines" option.`,
-    );
+    return warningOf({ code: "MACHINE_MISSING", machine: name, version: needed });
   }
   return machine && haltNotice(name, machine);
 }
 
 export function haltNotice(name: string, machine: HostedMachine): Notice | undefined {
   if (machine.failure === undefined) return undefined;
-  const halted = `This node halted the machine ${JSON.stringify(name)}. ${machine.failure}`;
-  return machine.divergedAt === undefined
-    ? notice("MACHINE_HALTED", `${halted} Correct the code and restart the node.`)
-    : notice("MACHINE_DIVERGED", `${halted} To abandon its state instead, give the machine a new name.`);
+  const code = machine.divergedAt === undefined ? "MACHINE_HALTED" : "MACHINE_DIVERGED";
+  return warningOf({ code, machine: name, failure: machine.failure });
 }

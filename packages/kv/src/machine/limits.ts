@@ -10,7 +10,7 @@
  * still free space in a full store. They cannot share the quota, because freeing space can make them grow: the client
  * opens a session, the session stores the response, and each released lease is recorded as a past grant.
  */
-import { invariant, type Steps } from "@quorate/base/pure";
+import { invariant, type Notice, type Steps } from "@quorate/base/pure";
 import {
   type ByteString,
   type CommandResult,
@@ -23,6 +23,7 @@ import {
   type QuotaUse,
   type StoreLimits,
   storeLimitBounds,
+  warningOf,
 } from "@quorate/protocol";
 import { countForbidden } from "./access/forbidden.ts";
 import { charge, exceedsShare, heldBy, sharedKeyBytes, userShare } from "./accounts.ts";
@@ -173,14 +174,12 @@ function largestUses(
     .slice(0, maxQuotaUses);
 }
 
-export function quotaWarning(state: StoreState): string | undefined {
+export function quotaWarning(state: StoreState): Notice | undefined {
   const { quotaBytes } = state.limits;
   const usedBytes = state.bytes + state.leaseBytes;
   if (usedBytes < warningShare * quotaBytes) return undefined;
-  return (
-    `The store uses ${Math.floor((100 * usedBytes) / quotaBytes)}% of its quota of ${quotaBytes} bytes. ` +
-    `Writes that would exceed the quota are rejected. ${describeQuotaUses(largestUses(state, true))}`
-  );
+  const uses = describeQuotaUses(largestUses(state, true));
+  return warningOf({ code: "QUOTA_LOW", usedBytes, quotaBytes, uses });
 }
 
 /** Returns what the keys and queues of a namespace count towards the quota. The store may change between the steps. */

@@ -2,8 +2,10 @@
  * Each time a node rejoins its cluster, it moves its old data into an archive. Only an operator may delete archives, so
  * the node warns if they accumulate.
  */
+
 import { readdir } from "node:fs/promises";
-import type { Logger } from "@quorate/base";
+import type { Logger, Notice } from "@quorate/base";
+import { warningOf } from "@quorate/protocol";
 
 const prefix = "before-rejoin-";
 const warningCount = 3;
@@ -34,13 +36,11 @@ export class RejoinArchives {
    * the disk. A call that returns a warning also recounts the archives in the background, so a later call notices if
    * archives were deleted.
    */
-  warnings(): string[] {
+  warnings(): Notice[] {
     if (this.#count < warningCount) return [];
     this.#refreshing ??= this.refresh().then(() => {
       this.#refreshing = undefined;
     });
-    return [
-      `The data directory holds ${this.#count} copies of old data. Delete its ${prefix}* subdirectories before they fill the disk.`,
-    ];
+    return [warningOf({ code: "TOO_MANY_ARCHIVES", count: this.#count, prefix })];
   }
 }

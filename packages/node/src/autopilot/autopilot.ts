@@ -6,8 +6,9 @@
  * a member for dead.
  */
 
-import { type Logger, QuorateError, sleep } from "@quorate/base";
+import { type Logger, type Notice, QuorateError, sleep } from "@quorate/base";
 import { type TermScope, targetVoters } from "@quorate/kv";
+import { warningOf } from "@quorate/protocol";
 import {
   type Configuration,
   type ConfigurationChange,
@@ -15,10 +16,10 @@ import {
   hasQuorum,
   isJoint,
   isVoter,
+  type LocalStatus,
   type Member,
   type MemberId,
   maxPriority,
-  type NodeStatus,
   nodeIdOf,
   type PeerStatus,
   type RaftNode,
@@ -226,7 +227,7 @@ export class Autopilot {
     }
   }
 
-  #sample({ peers, commitIndex, lastIndex }: NodeStatus): void {
+  #sample({ peers, commitIndex, lastIndex }: LocalStatus): void {
     const intervalMs = this.#options.electionTimeoutMaxMs;
     const samples = new Map<MemberId, Sample>();
     const checks = Math.ceil(currentLimitMs(intervalMs) / intervalMs);
@@ -258,7 +259,7 @@ export class Autopilot {
     this.#commitIndex = commitIndex;
   }
 
-  #view(status: NodeStatus, configuration: Configuration): ClusterView {
+  #view(status: LocalStatus, configuration: Configuration): ClusterView {
     const { member: leader, initialVoters, peers } = status;
     const preferred = this.#listed.slice(0, targetVoters(status));
     const used = this.#ports.host.features.used();
@@ -308,7 +309,7 @@ export class Autopilot {
 }
 
 /** Returns a warning on any member whose `peers` option names too few voters to rule out a second cluster. */
-export function peersWarning(ports: AutopilotPorts, options: LeaderOptions): string | undefined {
+export function peersWarning(ports: AutopilotPorts, options: LeaderOptions): Notice | undefined {
   const { configuredPeers, mayBootstrap } = options;
   const { configuration } = ports.node.status();
   if (configuration === undefined || (!mayBootstrap && Object.keys(configuredPeers).length <= 1)) {
@@ -317,10 +318,7 @@ export function peersWarning(ports: AutopilotPorts, options: LeaderOptions): str
   const voters = configuration.voters.map(({ id }) => nodeIdOf(id));
   const named = voters.filter((id) => Object.hasOwn(configuredPeers, id));
   if (2 * named.length > voters.length) return undefined;
-  return (
-    `The peers option names only ${named.length} of the ${voters.length} voters (${voters.join(", ")}). If the listed ` +
-    "nodes lose their data, they may not find this cluster. Restart this node with peers that list the voters."
-  );
+  return warningOf({ code: "PEERS_INCOMPLETE", named: named.length, voters });
 }
 
 /**
@@ -357,18 +355,18 @@ function postponed(message: string): QuorateError {
   return new QuorateError("MEMBERSHIP_CHANGE_REJECTED", message);
 }
 
-function bootCountOf({ member: self, bootCount, peers }: NodeStatus, id: MemberId): number | undefined {
+function bootCountOf({ member: self, bootCount, peers }: LocalStatus, id: MemberId): number | undefined {
   return id === self ? bootCount : peers.find(({ member }) => member === id)?.bootCount;
 }
 
 /** Returns false if the cluster has no spare or no quorum. A node then stops without delay. */
-export function mayHandOver(status: NodeStatus): boolean {
+export function mayHandOver(status: LocalStatus): boolean {
   const { configuration } = status;
   if (configuration === undefined || sparesOf(configuration).length === 0) return false;
   return hasQuorum(configuration, (id) => isConnected(status, id));
 }
 
 /** A node counts as connected to itself. */
-function isConnected({ member: self, peers }: NodeStatus, id: MemberId): boolean {
+function isConnected({ member: self, peers }: LocalStatus, id: MemberId): boolean {
   return id === self || peers.some(({ member, connected }) => member === id && connected);
 }

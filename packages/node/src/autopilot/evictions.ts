@@ -4,7 +4,9 @@
  * Such a node may still be able to ask to join again. If the leader admitted it while the link is broken, the node
  * would be removed and added without end.
  */
-import { type Clock, type Notice, notice, QuorateError } from "@quorate/base";
+
+import { type Clock, type Notice, QuorateError } from "@quorate/base";
+import { warningOf } from "@quorate/protocol";
 import { type Member, type NodeId, nodeIdOf, type Transport } from "@quorate/raft";
 
 export interface EvictionPorts {
@@ -13,7 +15,7 @@ export interface EvictionPorts {
 }
 
 interface Eviction {
-  readonly message: string;
+  readonly warning: Notice;
   /** The time of the removal, or of the node's latest request to join. */
   atMs: number;
   greeting?: Promise<void> | undefined;
@@ -36,14 +38,19 @@ export class Evictions {
   get warnings(): readonly Notice[] {
     return [...this.#evictions.values()]
       .filter(({ atMs }) => this.#ports.clock.nowMs() - atMs < warningMs)
-      .map(({ message }) => notice("MEMBER_EVICTED", message));
+      .map(({ warning }) => warning);
   }
 
   record({ id, address }: Member, unreachableMs: number): void {
-    const message =
-      `Autopilot removed ${nodeIdOf(id)}, because the leader ${this.#leader} could not reach it at ${address} for ` +
-      `${unreachableMs} ms. The node can join again when the leader can reach it.`;
-    this.#evictions.set(nodeIdOf(id), { message, atMs: this.#ports.clock.nowMs() });
+    const nodeId = nodeIdOf(id);
+    const warning = warningOf({
+      code: "MEMBER_EVICTED",
+      nodeId,
+      address,
+      leader: this.#leader,
+      unreachableMs,
+    });
+    this.#evictions.set(nodeId, { warning, atMs: this.#ports.clock.nowMs() });
     for (const oldest of [...this.#evictions.keys()].slice(0, -maxEvictions)) this.#evictions.delete(oldest);
   }
 

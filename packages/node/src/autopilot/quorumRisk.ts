@@ -3,16 +3,17 @@
  * does not stop the next node.
  */
 
-import { type Notice, notices } from "@quorate/base";
+import type { Notice } from "@quorate/base";
 import { targetVoters } from "@quorate/kv";
-import { hasQuorum, type MemberId, type NodeStatus, nodeIdOf } from "@quorate/raft";
+import { warningOf } from "@quorate/protocol";
+import { hasQuorum, type LocalStatus, type MemberId, nodeIdOf } from "@quorate/raft";
 
 export interface RiskPorts {
-  readonly status: () => NodeStatus;
+  readonly status: () => LocalStatus;
   /** True if the `peers` or `seeds` option names another node. */
   readonly hasPeers: boolean;
   /** Returns true if the voter does its share for the quorum, as far as the leader can tell. */
-  readonly isReady: (status: NodeStatus, voter: MemberId) => boolean;
+  readonly isReady: (status: LocalStatus, voter: MemberId) => boolean;
 }
 
 export class QuorumRisk {
@@ -22,11 +23,7 @@ export class QuorumRisk {
     this.#ports = ports;
   }
 
-  get warnings(): readonly Notice[] {
-    return notices("QUORUM_AT_RISK", this.#message());
-  }
-
-  #message(): string | undefined {
+  get warning(): Notice | undefined {
     const status = this.#ports.status();
     const { configuration } = status;
     if (configuration === undefined) return undefined;
@@ -39,19 +36,17 @@ export class QuorumRisk {
     if (voters.every((lost) => hasQuorum(configuration, (id) => id !== lost && isReady(id)))) {
       return undefined;
     }
-    // To a leader whose own link is saturated, healthy followers look slow. Its other warning has the remedy.
-    const remedy = status.warnings.some(({ code }) => code === "NOT_CURRENT")
-      ? ""
-      : ` Restart, reconnect or replace ${missing.map(nodeIdOf).join(" and ")}.`;
-    const cause =
-      missing.length > 0
-        ? `Only ${voters.length - missing.length} of its ${voters.length} voters are ready.${remedy}`
-        : `Its target is ${target} voters, but it has ${voters.length}. Add a node.`;
-    return `The cluster cannot lose another voter. ${cause}`;
+    return warningOf({
+      code: "QUORUM_AT_RISK",
+      voters: voters.length,
+      target,
+      missing: missing.map(nodeIdOf),
+      isLeaderCurrent: !status.warnings.some(({ code }) => code === "NOT_CURRENT"),
+    });
   }
 }
 
 /** The default target is three, but a node that has always been alone is not meant to reach it. */
-function isSingleNode({ initialVoters, configuration }: NodeStatus): boolean {
+function isSingleNode({ initialVoters, configuration }: LocalStatus): boolean {
   return initialVoters === 1 && configuration?.voters.length === 1 && !configuration.directives?.targetVoters;
 }

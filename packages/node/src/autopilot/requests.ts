@@ -3,7 +3,7 @@
  * changes are allowed.
  */
 
-import { invalidArgument, notices, QuorateError, unreachable } from "@quorate/base";
+import { invalidArgument, type Notice, QuorateError, unreachable } from "@quorate/base";
 import {
   type KnownVersions,
   type MemberRequest,
@@ -42,7 +42,7 @@ interface Decisions extends Pick<Autopilot, "admit" | "handOver"> {
 export function membershipService(
   ports: AutopilotPorts & { readonly node: MemberNode },
   options: LeaderOptions,
-): MembershipService {
+): MembershipService & { warnings(): readonly Notice[] } {
   let current: Autopilot | undefined;
   // The term can change while a request waits, so each decision looks up the autopilot.
   const leading = (): Autopilot => {
@@ -62,11 +62,10 @@ export function membershipService(
       current = new Autopilot(ports, options, scope);
       return current;
     },
-    warnings: () => [
-      ...notices("PEERS_INCOMPLETE", peersWarning(ports, options)),
-      ...(current?.evictions.warnings ?? []),
-      ...(current?.risk.warnings ?? []),
-    ],
+    warnings: () =>
+      [peersWarning(ports, options), current?.evictions.warnings, current?.risk.warning].flatMap(
+        (each) => each ?? [],
+      ),
     handle: (request, versions) => handleMemberRequest(ports.node, request, versions, autopilot),
   };
 }

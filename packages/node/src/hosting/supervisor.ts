@@ -1,17 +1,9 @@
 /** Limits the harm that one machine's code can do to this node. Unlike an instance, it lasts as long as the node. */
 
-import {
-  type Clock,
-  emitWarning,
-  type Logger,
-  limitLogger,
-  type Notice,
-  notices,
-  type Steps,
-} from "@quorate/base";
+import { type Clock, emitWarning, type Logger, limitLogger, type Notice, type Steps } from "@quorate/base";
 import type { ResolvedMachine } from "@quorate/client/internal";
 import type { QueryRefusal, StoredCommand } from "@quorate/kv/machine";
-import type { MachineResult } from "@quorate/protocol";
+import { type MachineResult, warningOf } from "@quorate/protocol";
 import { isTimeout, messageOf, runWithin } from "./limitedRun.ts";
 import { changeRefusal } from "./queryGuard.ts";
 import { withStrayErrors } from "./strayErrors.ts";
@@ -43,16 +35,16 @@ export class MachineSupervisor {
   /** By query name. */
   readonly #refusedUntilMs = new Map<string, number>();
   readonly #longPauseMs: number;
-  #pause: { readonly warning: string; readonly untilMs: number } | undefined;
+  #pause: { readonly warning: Notice; readonly untilMs: number } | undefined;
   readonly #uncheckedQueries = new Set<string>();
   /** The time at which past checks no longer count. */
   #checkedUntilMs = 0;
   #hasFailedCheck = false;
   /** The queries that were seen to change the state. */
   readonly #changingQueries = new Set<string>();
-  #changeWarning: string | undefined;
+  #changeWarning: Notice | undefined;
   #strayErrors = 0;
-  #strayWarning: string | undefined;
+  #strayWarning: Notice | undefined;
 
   constructor(definition: ResolvedMachine, logger: Logger, clock: Pick<Clock, "nowMs">, longPauseMs: number) {
     this.#longPauseMs = longPauseMs;
@@ -64,14 +56,9 @@ export class MachineSupervisor {
 
   warnings(): readonly Notice[] {
     const pause = this.clock.nowMs() < (this.#pause?.untilMs ?? 0) ? this.#pause?.warning : undefined;
-    const limited = this.#queryWarning();
-    return [
-      ...notices("MACHINE_ASYNC_FAILED", this.#strayWarning),
-      ...notices("MACHINE_STATE_CHANGED", this.#changeWarning),
-      ...(limited === undefined
-        ? notices("MACHINE_SLOW", pause)
-        : notices("MACHINE_QUERIES_LIMITED", limited)),
-    ];
+    return [this.#strayWarning, this.#changeWarning, this.#queryWarning() ?? pause].filter(
+      (each) => each !== undefined,
+    );
   }
 
   /** Calls the machine's code. */
@@ -103,9 +90,7 @@ export class MachineSupervisor {
 
   #reportPause(activity: string, pauseMs: number): void {
     const machine = this.definition.name;
-    const warning =
-      `The machine "${machine}" blocked this node for ${pauseMs} ms while ${activity}, which can cause elections. ` +
-      "Do less in each command and query, and keep large collections in a Map or an array.";
+    const warning = warningOf({ code: "MACHINE_SLOW", machine, pauseMs, activity });
     this.#pause = { warning, untilMs: this.clock.nowMs() + pauseWarningMs };
     this.#commandLogger.warn({ machine, activity, pauseMs }, "A machine blocked this node.");
   }
@@ -164,13 +149,11 @@ export class MachineSupervisor {
   #report(problem: string, fields: object = {}): string {
     const machine = this.definition.name;
     const description = `${problem} Correct the code and restart the node.`;
-    const message = `The machine "${machine}" can lose writes. ${description}`;
-    this.logger.error({ machine, ...fields }, message);
+    const warning = warningOf({ code: "MACHINE_STATE_CHANGED", machine, description });
+    this.logger.error({ machine, ...fields }, warning.message);
     // The default logger is silent.
-    if (this.#changeWarning === undefined) {
-      emitWarning("QUORATE_MACHINE_STATE_CHANGED", message);
-    }
-    this.#changeWarning ??= message;
+    if (this.#changeWarning === undefined) emitWarning("QUORATE_MACHINE_STATE_CHANGED", warning.message);
+    this.#changeWarning ??= warning;
     return description;
   }
 
@@ -178,7 +161,7 @@ export class MachineSupervisor {
   query(query: string, fn: () => Uint8Array): Uint8Array | QueryRefusal {
     const { name: machine, timeoutMs } = this.definition;
     const warning = this.#queryWarning();
-    const refusal = warning === undefined ? undefined : ({ kind: "refused", message: warning } as const);
+    const refusal = warning && ({ kind: "refused", message: warning.message } as const);
     if (refusal !== undefined && this.clock.nowMs() < (this.#refusedUntilMs.get(query) ?? 0)) return refusal;
     const shortMs = Math.min(timeoutMs, reducedLimitMs);
     try {
@@ -196,21 +179,18 @@ export class MachineSupervisor {
     }
   }
 
-  #queryWarning(): string | undefined {
+  #queryWarning(): Notice | undefined {
     if (this.#reduced === undefined || this.clock.nowMs() >= this.#reduced.untilMs) return undefined;
-    const { name, timeoutMs } = this.definition;
-    return (
-      `The query "${this.#reduced.query}" of the machine "${name}" blocked this node for ${timeoutMs} ms. ` +
-      `For ${timeoutMs * backoffFactor} ms, the node refuses the machine's slow queries. Correct the query.`
-    );
+    const { name: machine, timeoutMs } = this.definition;
+    const facts = { machine, query: this.#reduced.query, timeoutMs, forMs: timeoutMs * backoffFactor };
+    return warningOf({ code: "MACHINE_QUERIES_LIMITED", ...facts });
   }
 
   #reportStray(err: unknown): void {
     const machine = this.definition.name;
     this.#strayErrors += 1;
-    this.#strayWarning =
-      `The machine "${machine}" started asynchronous work that failed: ` +
-      `${messageOf(err).slice(0, maxMessageLength)}. Make its code synchronous and restart the node.`;
+    const failure = messageOf(err).slice(0, maxMessageLength);
+    this.#strayWarning = warningOf({ code: "MACHINE_ASYNC_FAILED", machine, failure });
     // Log ever more rarely, because every command may cause such an error.
     if (Number.isInteger(Math.log2(this.#strayErrors))) {
       this.logger.error({ err, machine, count: this.#strayErrors }, "Asynchronous work of a machine failed.");

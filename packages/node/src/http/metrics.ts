@@ -20,18 +20,20 @@ import {
   recipeKey,
   textOfByteString,
 } from "@quorate/protocol";
-import { type NodeStatus, nodeIdOf, type RaftNode, type Role } from "@quorate/raft";
+import { type LocalStatus, nodeIdOf, type RaftNode, type Role } from "@quorate/raft";
 import type { CredentialStatus } from "@quorate/transport";
 import type { DelayMonitor } from "../isolation/delayMonitor.ts";
 import { memoryLimitBytes, neededMemoryBytes } from "../isolation/tuning.ts";
 import { type AlarmScan, alarmMetric, firstQueueKey, queueRoot } from "../jobs/jobAlarms.ts";
 import { readSchedules, scheduleMetrics } from "../jobs/scheduleMetrics.ts";
 import { selectNames } from "../jobs/userData.ts";
+import type { NodeControl } from "../nodeControl.ts";
 
 export interface MetricSources {
   readonly raft: RaftNode<CommandResult>;
   readonly host: MachineHost;
   readonly server: ClientServer;
+  readonly node: Pick<NodeControl, "status">;
   readonly clock: Clock;
   readonly delays?: DelayMonitor;
   readonly credentialStatus?: (() => CredentialStatus) | undefined;
@@ -132,7 +134,7 @@ export class NodeMetrics {
     this.#role = role;
   }
 
-  #raft(status: NodeStatus): readonly Metric[] {
+  #raft(status: LocalStatus): readonly Metric[] {
     return [
       {
         name: "raft_role",
@@ -145,7 +147,7 @@ export class NodeMetrics {
         "1 if this node is ready, as reported by /readyz",
         Number(status.notReadyReason === undefined),
       ),
-      warningMetric(this.#sources.server.warnings()),
+      warningMetric(this.#sources.node.status().warnings),
       gauge("raft_term", "Current Raft term", status.term),
       {
         name: "raft_has_leader",
@@ -181,7 +183,7 @@ export class NodeMetrics {
     ];
   }
 
-  #snapshotCounts({ snapshot }: NodeStatus): readonly Metric[] {
+  #snapshotCounts({ snapshot }: LocalStatus): readonly Metric[] {
     const { taken, installed, failed } = this.#snapshots;
     return [
       gauge(
@@ -400,7 +402,7 @@ function warningMetric(warnings: readonly Notice[]): Metric {
   };
 }
 
-function peers({ peers: list }: NodeStatus): readonly Metric[] {
+function peers({ peers: list }: LocalStatus): readonly Metric[] {
   const each = (value: (peer: (typeof list)[number]) => number): readonly Sample[] =>
     list.map((peer) => ({ labels: { peer: nodeIdOf(peer.member) }, value: value(peer) }));
   return [
@@ -420,7 +422,7 @@ function peers({ peers: list }: NodeStatus): readonly Metric[] {
 }
 
 /** A node without a disk has no samples. */
-function diskSpace({ disk }: NodeStatus): readonly Metric[] {
+function diskSpace({ disk }: LocalStatus): readonly Metric[] {
   return [
     gauge("disk_free_bytes", "Free space on the file system of the data directory", disk?.freeBytes ?? 0),
     gauge("disk_size_bytes", "Size of the file system of the data directory", disk?.sizeBytes ?? 0),

@@ -1,6 +1,8 @@
 /** Measures how long a node waits for its event loop and for libuv's thread pool, which runs the node's disk writes. */
+
 import { randomFill } from "node:crypto";
-import { type Clock, type Notice, notices, Timer } from "@quorate/base";
+import { type Clock, type Notice, Timer } from "@quorate/base";
+import { warningOf } from "@quorate/protocol";
 
 export type Resource = "eventLoop" | "threadPool";
 
@@ -20,12 +22,7 @@ const probeIntervalMs = 500;
 /** A delay is remembered for at least this long, and at most twice as long. */
 const windowMs = 30_000;
 
-const messages: Readonly<Record<Resource, (ms: number) => string>> = {
-  eventLoop: (ms) =>
-    `The event loop was blocked for ${ms} ms, which can cause elections. Pass isolation: "worker" to join().`,
-  threadPool: (ms) =>
-    `The thread pool was busy for ${ms} ms, which delays writes. Pass isolation: "process" to join().`,
-};
+const codes = { eventLoop: "EVENT_LOOP_DELAYED", threadPool: "THREAD_POOL_DELAYED" } as const;
 
 interface Window {
   longestMs: number;
@@ -85,21 +82,17 @@ export class DelayMonitor {
   }
 
   warnings(): Notice[] {
-    return [
-      ...notices("EVENT_LOOP_DELAYED", this.#warning("eventLoop")),
-      ...notices("THREAD_POOL_DELAYED", this.#warning("threadPool")),
-    ];
+    return [...this.#warnings("eventLoop"), ...this.#warnings("threadPool")];
   }
 
   /**
    * A warning requires two slow samples, because suspending the machine or pausing in a debugger causes a single slow
    * sample.
    */
-  #warning(resource: Resource): string | undefined {
+  #warnings(resource: Resource): Notice[] {
     const isSlow = this.#current[resource].slow + this.#previous[resource].slow > 1;
-    return isSlow && this.#options.shared[resource]
-      ? messages[resource](this.longestMs(resource))
-      : undefined;
+    if (!isSlow || !this.#options.shared[resource]) return [];
+    return [warningOf({ code: codes[resource], delayMs: this.longestMs(resource) })];
   }
 
   /** The warning must not depend on how often the node's own timers fire. */

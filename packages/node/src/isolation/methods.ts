@@ -3,9 +3,9 @@
 import type { Hello, Logger, Refusal } from "@quorate/base";
 import type { ClusterMetrics, ClusterOptions } from "@quorate/client/internal";
 import type { JobState } from "@quorate/protocol";
-import type { NodeStatus } from "@quorate/raft";
 import type { DepartureOptions } from "../lifecycle.ts";
 import type { JoinSettings } from "../options.ts";
+import type { WordedStatus } from "../status/observable.ts";
 import type { Encoded } from "./link.ts";
 
 export interface Started {
@@ -27,7 +27,7 @@ export type NodeMethods = {
 
 export type HostMethods = {
   log(level: keyof Logger, fields: readonly (readonly [string, Encoded])[], message: string): void;
-  status(status: NodeStatus): void;
+  status(status: WordedStatus): void;
   /** See `NodePorts.stopClient`. */
   stopClient(reason: string, hasFailed: boolean): Promise<void>;
   /** Reports that `node.closed` has settled. The host then ends the thread or process. */

@@ -23,19 +23,6 @@ export function neededMemoryBytes(quotaBytes: number): number {
   return 128 * MiB + 4 * quotaBytes;
 }
 
-/** Warns before the store fills, because all replicas hold the same data and would be killed together. */
-export function memoryWarnings(quotaBytes: number, limitBytes: number): string[] {
-  const neededBytes = neededMemoryBytes(quotaBytes);
-  if (neededBytes <= limitBytes) return [];
-  const [quota, needed, limit] = [quotaBytes, neededBytes, limitBytes].map((bytes) =>
-    Math.round(bytes / MiB),
-  );
-  return [
-    `With a full quota of ${quota} MiB, this node needs ${needed} MiB of memory, but its container or host has ${limit} MiB. ` +
-      "Add memory, or lower quotaBytes with cluster.setLimits() or quorate limits.",
-  ];
-}
-
 /**
  * Returns startup flags for the sizes that the user has not set. Under load, each collection must copy most young
  * objects, so a small young generation (4 MiB per semi-space) keeps pauses short. V8 gets one helper thread instead of

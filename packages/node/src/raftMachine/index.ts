@@ -1,4 +1,6 @@
 /** @quorate/node/raftMachine: runs the state machine of `quorate/raft`. It loads no WebSocket or disk code. */
+export { worded } from "../status/observable.ts";
+export { startRaftOnly } from "../status/observedNode.ts";
 export { type AdapterPorts, MachineAdapter, throwIfStartAborted } from "./adapter.ts";
 export type {
   CommandEntry,

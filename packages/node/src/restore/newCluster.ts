@@ -51,7 +51,7 @@ export interface StoreAt {
 export interface Predecessor extends StoreAt {
   readonly clusterId: string;
   readonly configuration: Configuration;
-  /** See `NodeStatus.initialVoters`. Default: the number of voters in `configuration`. */
+  /** See `LocalStatus.initialVoters`. Default: the number of voters in `configuration`. */
   readonly initialVoters?: number | undefined;
 }
 

@@ -6,7 +6,6 @@ import {
   invalidArgument,
   isBytes,
   type Logger,
-  notice,
   rejectUndefinedConditions,
   showValue,
   systemClock,
@@ -33,10 +32,12 @@ import {
   MachineAdapter,
   resolveTuning,
   type StateMachine,
+  startRaftOnly,
   type TuningOptions,
   type TuningSettings,
   throwIfStartAborted,
   tuning,
+  worded,
 } from "@quorate/node/raftMachine";
 import {
   type ChangeOptions,
@@ -50,7 +51,6 @@ import {
   type RaftNode as NodeOnPorts,
   type RaftRequests,
   type RaftStatus,
-  startNode as startOnPorts,
   type TransferOptions,
   type WaitOptions,
 } from "@quorate/raft";
@@ -190,7 +190,7 @@ export async function startNode<Result>(options: RaftNodeOptions<Result>): Promi
     });
     await adapter.open(log, parsed.signal);
     const ports = { log, transport, machine: adapter.port, clock, random, logger };
-    node = startOnPorts({ ...ports, nodeId, peers, address, joins, isVolatile: memory, options: raft });
+    node = startRaftOnly({ ...ports, nodeId, peers, address, joins, isVolatile: memory, options: raft });
     await within(Promise.race([node.admitted, node.closed]), parsed.signal);
     throwIfStartAborted(parsed.signal);
     // With a logger, the node has already logged its failure.
@@ -246,12 +246,9 @@ function publicNode<Result>(
     snapshot: async (given) =>
       structuredClone(await node.snapshot(parseOptions(waitOptions, given, "snapshot()"))),
     status() {
-      const status = node.status();
+      const status = worded(structuredClone(node.status()));
       const notReadyReason = status.notReadyReason ?? adapter.notReadyReason;
-      const warnings = [...status.warnings, ...adapter.warnings].map(({ code, message }) =>
-        notice(code, message),
-      );
-      return { ...structuredClone(status), notReadyReason, warnings };
+      return { ...status, notReadyReason, warnings: [...status.warnings, ...adapter.warnings] };
     },
     observe(onEvent) {
       parseValue(callback, onEvent, "The listener");

@@ -40,7 +40,7 @@ export interface BootstrapPorts {
   send(to: MemberId, message: BootstrapMessage): void;
   /** Called once, when the bootstrap record is durable. */
   initialized(bootstrap: BootstrapRecord): void;
-  warn(message: string, peer: NodeId): void;
+  rejectedBy(peer: NodeId, reason: string): void;
   failed(error: unknown): void;
 }
 
@@ -111,7 +111,7 @@ export class Bootstrapper {
         this.#onPromise(from, message.coordinator, message.peers);
         return;
       case "bootstrapReject":
-        this.#ports.warn(`${nodeIdOf(from)} rejected the bootstrap: ${message.reason}`, nodeIdOf(from));
+        this.#ports.rejectedBy(nodeIdOf(from), message.reason);
         return;
       case "bootstrapCommit":
         this.#onCommit(from, message.bootstrap);

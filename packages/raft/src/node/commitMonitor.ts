@@ -3,9 +3,9 @@
  * majority hang and all writes time out.
  */
 
-import { type Notice, notice } from "@quorate/base";
+import type { WarningCondition } from "@quorate/base";
 import { nodeIdOf, type RaftState } from "../core/index.ts";
-import { currentLimitMs, saturationRemedy } from "./readProbe.ts";
+import { currentLimitMs } from "./readProbe.ts";
 
 /** The monitor counts checks instead of time, so that a pause of the process raises no alarm. */
 const checksPerLimit = 5;
@@ -23,14 +23,9 @@ export class CommitMonitor {
     this.#limitMs = currentLimitMs(state.options.electionTimeoutMaxMs);
   }
 
-  get warning(): Notice | undefined {
+  get warning(): WarningCondition | undefined {
     if (!this.#isStalled) return undefined;
-    const name = nodeIdOf(this.#state.options.self);
-    return notice(
-      "WRITES_STALLED",
-      `The leader ${name} has not committed a write within ${this.#limitMs / 1_000} s, because a majority of the ` +
-        `voters has not stored it. First repair the disks that report DISK_STALLED. ${saturationRemedy(name)}`,
-    );
+    return { code: "WRITES_STALLED", leader: nodeIdOf(this.#state.options.self), limitMs: this.#limitMs };
   }
 
   turnEnded(nowMs: number): void {

@@ -20,7 +20,7 @@ import {
   type RaftState,
   type RestoredState,
 } from "../core/index.ts";
-import { duplicateClusterMessage, type LogStore, type PeerHello, type Transport } from "../ports/index.ts";
+import type { LogStore, PeerHello, Transport } from "../ports/index.ts";
 
 const intervalMs = 1_000;
 /** A node is `starting` while it is unused, and its core does not run yet. */
@@ -30,7 +30,7 @@ interface GuardPorts {
   readonly self: MemberId;
   /** The other nodes in the `peers` or `seeds` option. */
   readonly addresses: readonly string[];
-  readonly log: Pick<LogStore, "lifecycle" | "markDuplicate">;
+  readonly log: Pick<LogStore, "lifecycle" | "markDuplicate" | "duplicateMessage">;
   readonly transport: Pick<Transport, "challenge">;
   readonly clock: Clock;
   /** Undefined until the core runs. */
@@ -112,7 +112,7 @@ export class DuplicateGuard {
     if (ownPrecedence === precedences.used) return;
     if (precedence === ownPrecedence ? self < member : precedence < ownPrecedence) return;
     this.stop();
-    this.#stopReason = duplicateClusterMessage(address);
+    this.#stopReason = log.duplicateMessage(address);
     const error = new QuorateError("WRONG_DIRECTORY", this.#stopReason);
     // The record prevents a later start from serving while the other cluster happens to be down.
     log.markDuplicate(address).then(() => failed(error), failed);

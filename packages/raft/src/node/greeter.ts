@@ -12,12 +12,6 @@ import { type Clock, Timer } from "@quorate/base";
 import type { MemberId } from "../core/types.ts";
 import type { PeerTarget, Transport } from "../ports/index.ts";
 
-/** Why a node that greets its own address has not bootstrapped yet. */
-export const unreached: string =
-  "This node does not bootstrap until it can reach itself at its advertised address, because an existing cluster " +
-  "could not reach it either. Correct that address. If only other hosts can use it, set autopilot.bootstrapDelayMs " +
-  "to 0 for the first start.";
-
 export interface GreeterPorts {
   readonly clock: Clock;
   readonly transport: Pick<Transport, "greet">;

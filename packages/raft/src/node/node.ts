@@ -11,6 +11,7 @@ import {
   Histogram,
   invariant,
   type Latencies,
+  type NotReady,
   type Outcome,
   QuorateError,
   Scheduler,
@@ -40,9 +41,9 @@ import { PeerTraffic } from "./peerTraffic.ts";
 import type {
   Applied,
   ChangeOptions,
+  LocalStatus,
   LowDisk,
   NodeEvent,
-  NodeStatus,
   QuorumTime,
   RaftNode,
   ReadPoint,
@@ -54,12 +55,14 @@ import type {
 } from "./raftNode.ts";
 import { Readiness } from "./readiness.ts";
 import { ReadProbe } from "./readProbe.ts";
+import { RecentWarnings } from "./recentWarnings.ts";
+import { requestRefusal } from "./requestRefusal.ts";
+import { RoleLogger } from "./roleLogger.ts";
 import { restoreMachine } from "./snapshot/coordinator.ts";
 import { StandingDriver } from "./standing/driver.ts";
 import { type RunningOptions, resolvePeers, type StartOptions } from "./startOptions.ts";
-import { nodeStatus, RoleLogger, requestRefusal, Warnings } from "./status.ts";
+import { localStatus } from "./status.ts";
 import { MembershipWaiters, Waiters } from "./waiters.ts";
-import { WarningLog } from "./warningLog.ts";
 
 /**
  * Starts a node. Throws `INVALID_ARGUMENT` or `WRONG_DIRECTORY`.
@@ -104,10 +107,9 @@ class RunningNode<Result> implements RaftNode<Result> {
   #probe: ReadProbe | undefined;
   #commits: CommitMonitor | undefined;
   #readiness: Readiness | undefined;
-  #reportedReason: string | undefined;
+  #reportedReason: NotReady | undefined;
   readonly #localMembership: LocalMembership;
-  readonly #warnings: Warnings;
-  readonly #warningLog: WarningLog;
+  readonly #warnings: RecentWarnings;
   readonly #roles: RoleLogger;
   readonly #disk: DiskMonitor;
   readonly #standing: StandingDriver;
@@ -125,12 +127,7 @@ class RunningNode<Result> implements RaftNode<Result> {
     this.closed.catch(() => {});
     this.#roles = new RoleLogger(options.logger);
     this.#disk = new DiskMonitor({ ...options, state: () => this.#driver?.state });
-    this.#warnings = new Warnings(options.clock);
-    this.#warningLog = new WarningLog({
-      ...options,
-      warnings: options.warnings ?? (() => this.status().warnings),
-      guard: (fn) => this.#guard(fn),
-    });
+    this.#warnings = new RecentWarnings(options.clock);
     this.#localMembership = new LocalMembership(options.self, options.log);
     this.#leadership = new LeadershipTransfer({
       driver: () => this.#readyDriver(),
@@ -170,7 +167,6 @@ class RunningNode<Result> implements RaftNode<Result> {
     const { lifecycle } = log;
     this.#peers.start();
     this.#disk.refresh();
-    this.#warningLog.start();
     this.#standing.start();
     if (lifecycle.kind === "initialized") this.#run();
     else this.#admitted.resolve();
@@ -270,12 +266,12 @@ class RunningNode<Result> implements RaftNode<Result> {
     return this.#disk.lowVoters();
   }
 
-  status(): NodeStatus {
-    return nodeStatus({
+  status(): LocalStatus {
+    const stalls = [this.#probe?.warning, this.#commits?.warning].filter((stall) => stall !== undefined);
+    return localStatus({
       member: this.member,
       log: this.#options.log,
       driver: this.#driver,
-      stalls: [this.#probe?.warning, this.#commits?.warning],
       readiness: this.#readiness,
       peers: this.#peers.registry,
       brokenLinks: this.#options.transport.brokenLinks(),
@@ -283,7 +279,7 @@ class RunningNode<Result> implements RaftNode<Result> {
       own: this.#localMembership,
       greetsItself: this.#peers.greetsItself,
       disk: this.#disk,
-      warnings: [...this.#peers.warnings(), ...this.#warnings.all],
+      warnings: [...this.#peers.warnings(), ...this.#warnings.all, ...stalls],
       standing: this.#standing.state,
       isSuspended: this.#peers.rollback.suspension !== undefined,
     });
@@ -382,9 +378,7 @@ class RunningNode<Result> implements RaftNode<Result> {
     const reason = this.#readiness?.notReadyReason(transport.brokenLinks());
     if (reason === this.#reportedReason) return;
     this.#reportedReason = reason;
-    statusChanged?.();
-    // The warning that explains the change may not last until the next regular check.
-    this.#warningLog.start(0);
+    statusChanged?.("readiness");
   }
 
   #roleChanged(change: RoleChange): void {
@@ -429,7 +423,7 @@ class RunningNode<Result> implements RaftNode<Result> {
       this.#warnings.followLeader(this.status());
     }
     for (const listener of this.#listeners) this.#guard(() => listener(event));
-    this.#options.statusChanged?.();
+    this.#options.statusChanged?.("event");
   }
 
   /** If `fn` throws or rejects, stops the node instead of the process. */
@@ -465,7 +459,6 @@ class RunningNode<Result> implements RaftNode<Result> {
     const closeLog = (): Promise<void> => machine.close?.().then(() => log.close()) ?? log.close();
     // Close both the transport and the log, even if one of them fails to close. Only a failure of the log is reported.
     const [, logClosed] = await Promise.allSettled([transport.close(), closeLog()]);
-    this.#warningLog.stop();
     if (reason !== undefined) this.#closed.reject(reason);
     else if (logClosed.status === "rejected") this.#closed.reject(asStopReason(logClosed.reason));
     else this.#closed.resolve();

@@ -3,15 +3,7 @@
  * the bootstrap protocol or the disk monitor.
  */
 
-import {
-  type CloseCause,
-  callGuarded,
-  type Notice,
-  notice,
-  notices,
-  type Refusal,
-  randomHex,
-} from "@quorate/base";
+import { type CloseCause, callGuarded, type Refusal, randomHex, type WarningCondition } from "@quorate/base";
 import {
   configurationOf,
   type MemberId,
@@ -38,17 +30,17 @@ import type { LeadershipTransfer } from "./leadership.ts";
 import { isHeartbeatTooSlow } from "./options.ts";
 import { PeerRegistry } from "./peerRegistry.ts";
 import type { NodeEvent, QuorumTime } from "./raftNode.ts";
+import type { RecentWarnings } from "./recentWarnings.ts";
 import { RollbackGuard } from "./rollbackGuard.ts";
 import type { StandingDriver } from "./standing/driver.ts";
 import type { RunningOptions } from "./startOptions.ts";
-import { isTransient, type Warnings } from "./status.ts";
 
 /** The rest of the node. */
 interface TrafficPorts {
   readonly standing: Pick<StandingDriver, "state" | "observe">;
   readonly leadership: Pick<LeadershipTransfer, "peersChanged">;
   readonly disk: Pick<DiskMonitor, "received">;
-  readonly warnings: Warnings;
+  readonly warnings: RecentWarnings;
   /** Returns undefined until the core runs. */
   driver(): Pick<CoreDriver<unknown>, "state" | "push"> | undefined;
   /** Called once, when the bootstrap record is durable. */
@@ -57,13 +49,10 @@ interface TrafficPorts {
   failed(error: unknown): void;
 }
 
-const manualJoin = (kind: string): string =>
-  `. To join, pass the cluster's id to startNode() as joins, and call changeMembers() on the leader with the kind "${kind}".`;
-
-/** The remedies for a node that cannot ask to join, by the code of the refusal. */
-const manualJoins: Readonly<Record<string, string>> = {
-  NOT_MEMBER: manualJoin("add"),
-  OTHER_INCARNATION: manualJoin("replace"),
+/** The change that admits a node that cannot ask to join, by the code of the refusal. */
+const manualJoins: Readonly<Record<string, "add" | "replace">> = {
+  NOT_MEMBER: "add",
+  OTHER_INCARNATION: "replace",
 };
 
 export class PeerTraffic<Result> {
@@ -116,7 +105,7 @@ export class PeerTraffic<Result> {
         member === options.self ? this.#supportedVersion : (this.registry.supportedVersionOf(member) ?? 1),
       send: (to, message) => options.transport.send(to, [message]),
       initialized: ports.initialized,
-      warn: (message, peer) => ports.warnings.refusedBy(peer, notice("BOOTSTRAP_REJECTED", message)),
+      rejectedBy: (peer, reason) => ports.warnings.refusedBy({ code: "BOOTSTRAP_REJECTED", peer, reason }),
       failed: ports.failed,
     });
     const intervalMs = options.resolved.electionTimeoutMaxMs;
@@ -184,13 +173,18 @@ export class PeerTraffic<Result> {
   }
 
   /** The warnings about what the members have said in their hellos. */
-  warnings(): readonly Notice[] {
-    const warnings = notices("ROLLED_BACK", this.rollback.warning);
+  warnings(): readonly WarningCondition[] {
+    const { electionTimeoutMinMs } = this.#options.resolved;
+    const message = this.rollback.warning;
+    const warnings: WarningCondition[] = message === undefined ? [] : [{ code: "ROLLED_BACK", message }];
     for (const hello of this.registry.memberHellos()) {
+      const { member, heartbeatMs = 0 } = hello;
       const outdated = this.registry.outdatedWarning(hello);
-      const slow = this.#heartbeatWarning(hello);
-      if (outdated !== undefined) warnings.push(notice("PEER_OUTDATED", outdated));
-      if (slow !== undefined) warnings.push(notice("ELECTION_TIMEOUT_SHORT", slow));
+      if (outdated !== undefined) warnings.push({ code: "PEER_OUTDATED", message: outdated });
+      if (isHeartbeatTooSlow(heartbeatMs, electionTimeoutMinMs)) {
+        const peer = nodeIdOf(member);
+        warnings.push({ code: "ELECTION_TIMEOUT_SHORT", peer, heartbeatMs, electionTimeoutMinMs });
+      }
     }
     return warnings;
   }
@@ -326,17 +320,6 @@ export class PeerTraffic<Result> {
     this.#ports.emit({ kind: "peerConnected", peer: nodeIdOf(peer.member) });
   }
 
-  #heartbeatWarning({ member, heartbeatMs = 0 }: PeerHello): string | undefined {
-    const { electionTimeoutMinMs } = this.#options.resolved;
-    if (!isHeartbeatTooSlow(heartbeatMs, electionTimeoutMinMs)) return undefined;
-    const node = nodeIdOf(member);
-    return (
-      `${node} sends a heartbeat every ${heartbeatMs} ms, but this node's election timeout starts at ` +
-      `${electionTimeoutMinMs} ms, so this node cannot stay ready while ${node} leads. ` +
-      "Raise electionTimeoutMs on every node before you raise heartbeatMs."
-    );
-  }
-
   #disconnected(peer: MemberId): void {
     this.registry.disconnected(peer);
     this.bootstrapper.disconnected(peer);
@@ -372,16 +355,16 @@ export class PeerTraffic<Result> {
   }
 
   #refusedBy(node: NodeId, refusal: Refusal): void {
+    if (refusal.code === "STARTING" || refusal.code === "CLOSING") return;
     const isNew = this.#options.log.lifecycle.kind === "uninitialized";
     // A member's address may lead to another node for a while, for example until a cached DNS record expires.
-    if (isTransient(refusal) || (isNew ? this.#precedesJoin(refusal) : refusal.code === "WRONG_NODE")) return;
+    if (isNew ? this.#precedesJoin(refusal) : refusal.code === "WRONG_NODE") return;
     if (refusal.code === "OTHER_CLUSTER") {
       this.#ports.warnings.metOtherCluster(refusal);
       return;
     }
-    const remedy = this.#options.membership === undefined ? (manualJoins[refusal.code] ?? "") : "";
-    const message = `${node} refused this node: ${refusal.reason}${remedy}`;
-    this.#ports.warnings.refusedBy(node, notice("REFUSED_BY_PEER", message));
+    const change = this.#options.membership === undefined ? manualJoins[refusal.code] : undefined;
+    this.#ports.warnings.refusedBy({ code: "REFUSED_BY_PEER", peer: node, reason: refusal.reason, change });
     if (refusal.code === "ROLLED_BACK") this.rollback.reportedBy(node, refusal.reason);
   }
 

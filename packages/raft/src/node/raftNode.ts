@@ -1,6 +1,6 @@
 /** The interface of a node, as returned by `startNode`. */
 
-import type { Latencies, Notice, Scheduler, Standing } from "@quorate/base";
+import type { Latencies, Notice, NotReady, Scheduler, Standing, WarningCondition } from "@quorate/base";
 import type { ConfigurationChange } from "../core/configuration.ts";
 import type { Role, SnapshotProgress } from "../core/contract.ts";
 import type {
@@ -133,8 +133,10 @@ export interface RaftStatus {
   readonly warnings: readonly Notice[];
 }
 
-/** A node's local status, with its peers and its disk. */
-export interface NodeStatus extends RaftStatus {
+/** A node's local status, with its peers and its disk. It has codes where `RaftStatus` has sentences. */
+export interface LocalStatus extends Omit<RaftStatus, "notReadyReason" | "warnings"> {
+  readonly notReadyReason: NotReady | undefined;
+  readonly warnings: readonly WarningCondition[];
   /** The nodes of the cluster that this node has found, other than through its log. Empty while it knows a leader. */
   readonly discovered: readonly PeerAddress[];
   /** The number of voters that bootstrapped the cluster, or 0 if that number is unknown. */
@@ -301,7 +303,7 @@ export interface RaftNode<Result> extends RaftRequests<Result> {
    * From then on, the node is not ready.
    */
   retire(departure?: Departure, options?: WaitOptions): Promise<void>;
-  status(): NodeStatus;
+  status(): LocalStatus;
 }
 
 export type SnapshotEvent =

@@ -9,7 +9,7 @@
  * The probe has no timer. It runs in the turns of the core, so that it does not wake an idle node.
  */
 
-import { type Clock, type Notice, notice, type QuorateError } from "@quorate/base";
+import type { Clock, QuorateError, WarningCondition } from "@quorate/base";
 import { type Index, isBehind, nodeIdOf, type Term } from "../core/index.ts";
 import type { CoreDriver } from "./coreDriver.ts";
 import { notCurrent } from "./waiters.ts";
@@ -20,14 +20,6 @@ const limitIntervals = 5;
 /** Returns how long a node stays current after its last read. The limit outlasts a failover. */
 export function currentLimitMs(electionTimeoutMaxMs: number): number {
   return limitIntervals * Math.max(minIntervalMs, electionTimeoutMaxMs);
-}
-
-/** The same symptoms arise if one follower is slow and another is down. Stopping the leader would then not help. */
-export function saturationRemedy(leader: string): string {
-  return (
-    `If most nodes are affected, but a majority of the voters responds without ${leader}, the link of ${leader} is ` +
-    `probably saturated. Then stop ${leader} so that another node takes over.`
-  );
 }
 
 export interface ProbePorts {
@@ -102,22 +94,18 @@ export class ReadProbe {
    * A node that is still catching up after its start is only not ready, so that a slow restart raises no alarm. A
    * stalled disk has its own warning, and this one would suggest the wrong remedy.
    */
-  get warning(): Notice | undefined {
+  get warning(): WarningCondition | undefined {
     const { driver } = this.#ports;
     const { leader, nowMs, options } = driver.state;
     if (!this.#isLagging || !(this.hasCaughtUp || this.isFar) || leader === undefined) return undefined;
     if (driver.isDiskStalled(nowMs)) return undefined;
-    const name = nodeIdOf(leader);
-    const time = `${this.#limitMs / 1_000} s`;
-    const cause = this.isFar
-      ? `A round trip to ${name} takes longer than electionTimeoutMs.max (${options.electionTimeoutMaxMs} ms). ` +
-        "Check the link and the load of both nodes, or raise electionTimeoutMs on every node."
-      : "Check its link, disk and CPU.";
-    const symptom =
-      leader === options.self
-        ? `The leader ${name} has finished no read within ${time}, so calls time out on every node.`
-        : `This node hears its leader, but has finished no read within ${time}. ${cause}`;
-    return notice("NOT_CURRENT", `${symptom} ${saturationRemedy(name)}`);
+    return {
+      code: "NOT_CURRENT",
+      leader: nodeIdOf(leader),
+      isLeader: leader === options.self,
+      limitMs: this.#limitMs,
+      slowerThanMs: this.isFar ? options.electionTimeoutMaxMs : undefined,
+    };
   }
 
   /** Returns an error if a read would probably wait in vain. A leader refuses none, because no node is faster. */

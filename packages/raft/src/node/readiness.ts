@@ -3,7 +3,7 @@
  * its full share for the quorum: it is up to date, stores entries, and has the vote that it is meant to have.
  */
 
-import type { Clock } from "@quorate/base";
+import type { Clock, NotReady } from "@quorate/base";
 import {
   isBehind,
   isJoint,
@@ -17,10 +17,6 @@ import {
 import type { BrokenLink } from "../ports/index.ts";
 import type { CoreDriver } from "./coreDriver.ts";
 import type { ReadProbe } from "./readProbe.ts";
-
-const diskWarning =
-  "The disk of this node does not respond within diskStallMs, so the node stores no entries. " +
-  "Check the disk, or replace the node.";
 
 type Driver = Pick<CoreDriver<unknown>, "state" | "isDiskStalled">;
 type Probe = Pick<ReadProbe, "isCurrent" | "isFar" | "firstIndex">;
@@ -36,35 +32,27 @@ export class Readiness {
     this.#clock = clock;
   }
 
-  get diskWarning(): string | undefined {
-    return this.#driver.isDiskStalled(this.#clock.nowMs()) ? diskWarning : undefined;
+  get isDiskStalled(): boolean {
+    return this.#driver.isDiskStalled(this.#clock.nowMs());
   }
 
-  /** Returns undefined if the node is ready. The reasons are public, so they contain no names or addresses. */
-  notReadyReason(brokenLinks: readonly BrokenLink[]): string | undefined {
+  /** Returns undefined if the node is ready. */
+  notReadyReason(brokenLinks: readonly BrokenLink[]): NotReady | undefined {
     const { state } = this.#driver;
-    if (this.diskWarning !== undefined) return diskWarning;
-    if (!isMember(newestConfiguration(state.log).configuration, state.options.self)) {
-      return "This node is not a member of its cluster.";
-    }
+    if (this.isDiskStalled) return "diskStalled";
+    if (!isMember(newestConfiguration(state.log).configuration, state.options.self)) return "notMember";
     const { leader } = state;
-    if (leader === undefined) return "This node has no leader.";
+    if (leader === undefined) return "noLeader";
     // The leader's entries may still arrive, but this node cannot acknowledge them.
-    if (brokenLinks.some(({ nodeId }) => nodeId === nodeIdOf(leader))) {
-      return "This node cannot reach its leader.";
-    }
-    if (isBehind(state)) return "This node is receiving a snapshot.";
-    if (state.recoveryTarget !== undefined) return "This node lost log entries and cannot vote yet.";
-    if (this.#probe.isFar) {
-      return "This node is not current: a round trip to its leader takes longer than electionTimeoutMs.max.";
-    }
+    if (brokenLinks.some(({ nodeId }) => nodeId === nodeIdOf(leader))) return "leaderUnreachable";
+    if (isBehind(state)) return "receivingSnapshot";
+    if (state.recoveryTarget !== undefined) return "recovering";
+    if (this.#probe.isFar) return "far";
     // A follower can apply an entry before it has stored it, but only stored entries count towards a quorum.
     const { firstIndex, isCurrent } = this.#probe;
-    if (firstIndex === undefined || state.disk.durableIndex < firstIndex) {
-      return "This node is catching up with the leader.";
-    }
-    if (!isCurrent) return "This node is not current: its reads do not finish in time.";
-    return awaitsVote(state) ? "This node is waiting to become a voter." : undefined;
+    if (firstIndex === undefined || state.disk.durableIndex < firstIndex) return "catchingUp";
+    if (!isCurrent) return "notCurrent";
+    return awaitsVote(state) ? "awaitingVote" : undefined;
   }
 }
 

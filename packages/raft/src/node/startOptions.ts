@@ -1,11 +1,11 @@
 /** What a node is started with: its peers and its ports. */
-import { type Clock, invalidArgument, type Logger, type Notice, type Random } from "@quorate/base";
+import { type Clock, invalidArgument, type Logger, type Random } from "@quorate/base";
 import { isNodeId, type MemberId, maxVoters, type NodeId } from "../core/index.ts";
 import type { LogStore, MachinePort, MemberRequests, PeerAddress, Transport } from "../ports/index.ts";
 import type { CoreObserver } from "./coreDriver.ts";
 import type { Features } from "./features.ts";
 import type { RaftOptions, ResolvedRaftOptions } from "./options.ts";
-import type { NodeStatus } from "./raftNode.ts";
+import type { LocalStatus } from "./raftNode.ts";
 
 /** Lets a node ask the members to add or remove it, and whether it is still one of them. */
 export interface MembershipOptions {
@@ -25,7 +25,7 @@ interface AutopilotHooks {
   /** How long the coordinator of a bootstrap waits for an existing cluster, once it is known to be reachable. */
   readonly bootstrapDelayMs: number;
   /** Returns false if a stopping node need not ask the leader to move its vote. */
-  mayHandOver(status: NodeStatus): boolean;
+  mayHandOver(status: LocalStatus): boolean;
   /** Must close this node, and start one with an empty directory and with these `formerMembers`. */
   rejoin(members: readonly PeerAddress[]): void;
 }
@@ -70,14 +70,12 @@ export interface StartOptions<Result> {
   readonly random: Random;
   readonly options?: RaftOptions;
   readonly logger?: Logger;
-  /** Returns the warnings that the node logs. Default: those of its status. */
-  readonly warnings?: () => readonly Notice[];
   readonly observer?: CoreObserver | undefined;
   /**
    * Called with each `NodeEvent`, and when the readiness has changed. It is not called if only
    * indexes, times or warnings have changed. It must not throw.
    */
-  readonly statusChanged?: (() => void) | undefined;
+  readonly statusChanged?: ((change: "event" | "readiness") => void) | undefined;
 }
 
 /** `StartOptions` after validation, with the defaults applied. */

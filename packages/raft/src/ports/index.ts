@@ -43,7 +43,6 @@ export type {
   SnapshotWriter,
   VolumeSpace,
 } from "./storage.ts";
-export { duplicateClusterMessage } from "./storage.ts";
 export type {
   BootstrapAck,
   BootstrapCommit,

@@ -114,21 +114,12 @@ export interface LogStore {
   setRestoring(isRestoring: boolean): Promise<void>;
   /** Durably records that the cluster at `address` takes precedence over this one. The log never opens again. */
   markDuplicate(address: string): Promise<void>;
+  /** Returns the message with which the log then refuses to open. The node stops with the same one. */
+  duplicateMessage(address: string): string;
   /** Records that the data needs a version, so that a release without it refuses the store before changing anything. */
   requireVersion?(required: RequiredVersion): Promise<void>;
   /** Waits for the write in flight, makes a checkpoint and closes the store. Idempotent. */
   close(): Promise<void>;
-}
-
-/** Why a node stops, and does not start again, after `LogStore.markDuplicate`. */
-export function duplicateClusterMessage(address: string): string {
-  return (
-    `This node has stopped for good, because it found another cluster with the same origin at ${address}, and both ` +
-    "could grant the same lock. Either the old cluster was still running after a restore or rebuild, or a backup " +
-    "was restored on several nodes instead of on one node only. To use this node's data, stop the other cluster for " +
-    "good, and then run `quorate rebuild` on this directory or restore again. To join the other cluster instead, " +
-    "start this node with an empty directory. No client has written to this node."
-  );
 }
 
 /** Writes a local snapshot. Only one writer can be active, and it must end with either `finish` or `abort`. */

@@ -7,6 +7,7 @@
 import { type Logger, type Network, type Random, sleep, withTimeout } from "@quorate/base";
 import { defaultThresholds, hashState, type StoreThresholds } from "@quorate/kv/machine";
 import { assembleNode, loadMachines, type NodePorts, resolveAutopilot } from "@quorate/node/internal";
+import { startRaftOnly } from "@quorate/node/raftMachine";
 import {
   admission,
   type ConfigurationChange,
@@ -18,7 +19,6 @@ import {
   nodeIdOf,
   type RaftNode,
   type RaftOptions,
-  startNode,
 } from "@quorate/raft";
 import { openLog } from "@quorate/storage/internal";
 import { createTransport } from "@quorate/transport/links";
@@ -137,7 +137,7 @@ export async function startBare<Result>(
   const joins = await joinOf(cluster, host, process, ports);
   const { clock } = process;
   const transport = createTransport({ network, clock, random, logger });
-  const raft = startNode<Result>({
+  const raft = startRaftOnly<Result>({
     nodeId: host.name,
     peers: cluster.peersOf(host),
     joins,

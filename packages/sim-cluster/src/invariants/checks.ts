@@ -159,6 +159,7 @@ export class Checks {
         return restored;
       },
       markDuplicate: (address) => inner.markDuplicate(address),
+      duplicateMessage: (address) => inner.duplicateMessage(address),
       recordPeer: (peer, seen, mustPersist) => inner.recordPeer(peer, seen, mustPersist),
       get rollbackReport() {
         return inner.rollbackReport;

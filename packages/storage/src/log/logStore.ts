@@ -32,6 +32,7 @@ import { equalBytes } from "../bytes.ts";
 import type { StoredSnapshot } from "../snapshots/format.ts";
 import { FileSnapshotStore, type SnapshotContext } from "../snapshots/snapshotStore.ts";
 import {
+  duplicateClusterMessage,
   type LogPoint,
   type Membership,
   type Ownership,
@@ -322,6 +323,10 @@ export class ChainedLog implements LogStore {
 
   markDuplicate(address: string): Promise<void> {
     return this.#enqueue(() => this.#commit([], { duplicateOf: address }));
+  }
+
+  duplicateMessage(address: string): string {
+    return duplicateClusterMessage(address);
   }
 
   close(): Promise<void> {

@@ -1,6 +1,7 @@
 /** Combines both stages of crash recovery, and words their result. A start and `quorate doctor` share this verdict. */
 import { shellArguments, unreachable } from "@quorate/base";
-import { duplicateClusterMessage, type NodeId } from "@quorate/raft";
+import type { NodeId } from "@quorate/raft";
+import { duplicateClusterMessage } from "../stateRecord.ts";
 import {
   type Circumstances,
   decideRecovery,

@@ -3,8 +3,10 @@
  * certificate identifies a user by its common name. The two identities are in different fields, so a user cannot
  * impersonate a node by choosing a particular name.
  */
+
 import { createPrivateKey, X509Certificate } from "node:crypto";
-import { decodeText, errorText, invalidArgument, showTime } from "@quorate/base";
+import { decodeText, errorText, invalidArgument, type Notice, showTime } from "@quorate/base";
+import { warningOf } from "@quorate/protocol";
 
 export function nodeUri(nodeId: string): string {
   return `urn:quorate:node:${nodeId}`;
@@ -100,18 +102,18 @@ export function expiryWarning(
   certificate: X509Certificate,
   kind: "own" | "ca",
   nowMs: number,
-): string | undefined {
+): Notice | undefined {
   const expiresMs = Date.parse(certificate.validTo);
   // A short-lived certificate is normally renewed when a third of its lifetime remains.
   const warningMs = Math.min(expiryWarningMs, (expiresMs - Date.parse(certificate.validFrom)) / 4);
   if (expiresMs - nowMs >= warningMs) return undefined;
-  const subject = `The ${kind === "own" ? "TLS" : "CA"} certificate ${showName(certificate)}`;
-  const remedy =
-    kind === "own"
-      ? 'Renew it, for example with "quorate cert renew".'
-      : 'Replace the CA, for example with "quorate cert rotate-ca" and "retire-ca".';
-  const expires = `${expiresMs > nowMs ? "expires" : "expired"} at ${showTime(expiresMs)}`;
-  return `${subject} ${expires}. From that time, new connections that need it fail. ${remedy}`;
+  const facts = {
+    kind,
+    name: showName(certificate),
+    expiresAt: showTime(expiresMs),
+    hasExpired: expiresMs <= nowMs,
+  };
+  return warningOf({ code: "CERTIFICATE_EXPIRING", ...facts });
 }
 
 export function isSignedBy(certificate: X509Certificate, authority: X509Certificate): boolean {

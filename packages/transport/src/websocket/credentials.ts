@@ -11,12 +11,12 @@ import {
   invalidArgument,
   type Logger,
   type Notice,
-  notices,
   readBytes,
   timers,
   unreadableCredential,
 } from "@quorate/base";
 import { parseOptions } from "@quorate/base/options";
+import { warningOf } from "@quorate/protocol";
 import { maxSecrets } from "../limits.ts";
 import { type CredentialOptions, type CredentialSettings, tlsOptions } from "../network/credentialOptions.ts";
 import {
@@ -139,14 +139,12 @@ export class CredentialStore {
     const { certificate, intermediates, authorities } = this.#current;
     // A client may trust a whole bundle of public authorities, and the nodes report those that they use.
     const issuers = [...intermediates, ...(this.#isNode ? authorities : [])];
-    const own = certificate && expiryWarning(certificate, "own", nowMs);
-    const invalid =
-      this.#reloadError &&
-      `The credential files cannot be loaded, so the previous credentials are in use. ${this.#reloadError}`;
+    const message = this.#reloadError;
     return [
-      ...notices("CERTIFICATE_EXPIRING", own, ...issuers.map((each) => expiryWarning(each, "ca", nowMs))),
-      ...notices("CREDENTIALS_INVALID", invalid),
-    ];
+      certificate && expiryWarning(certificate, "own", nowMs),
+      ...issuers.map((each) => expiryWarning(each, "ca", nowMs)),
+      message === undefined ? undefined : warningOf({ code: "CREDENTIALS_INVALID", message }),
+    ].filter((each) => each !== undefined);
   }
 
   /**

@@ -3,7 +3,8 @@
  * have their own accounts (see `machine/accounts.ts`).
  */
 
-import type { User } from "@quorate/protocol";
+import type { Notice } from "@quorate/base";
+import { type User, warningOf } from "@quorate/protocol";
 import {
   isLimited,
   type LimitUsage,
@@ -184,7 +185,7 @@ export class Accounts {
    * Returns the state of every shared limit of the store and this node. `ratio` is the used part of the limit or of a
    * user's share, whichever is larger.
    */
-  report(): { name: string; used: number; ratio: number; warning: string | undefined }[] {
+  report(): { name: string; used: number; ratio: number; warning: Notice | undefined }[] {
     const local = resourceNames.map((name): LimitUsage => {
       const users = new Map([...this.#users].map(([id, { held }]) => [id, held[name]]));
       const { portLimit, used } = this.#pools[name];
@@ -202,17 +203,21 @@ export class Accounts {
     return [...storeUsage(this.#store), ...local].map((usage) => {
       const { name, noun, limit, share, used, users } = usage;
       const holders = limited.map((user) => ({ user: user.name, held: users.get(user.id) ?? 0 }));
-      const notices = holders
-        .filter(({ held }) => held >= warningShare * share)
-        .slice(0, 1 / userShare)
-        .map(({ user, held }) => `The user "${user}" holds ${held} ${noun}, and its share is ${share}.`);
+      const near = holders.filter(({ held }) => held >= warningShare * share).slice(0, 1 / userShare);
       // `QUOTA_LOW` reports the total of keys and leases.
-      if (used >= warningShare * limit && name !== "keyBytes" && name !== "leaseBytes") {
-        notices.push(`Clients hold ${used} ${noun}, and the limit is ${limit}.`);
-      }
+      const isNear = used >= warningShare * limit && name !== "keyBytes" && name !== "leaseBytes";
       const ratio = Math.max(used / limit, ...holders.map(({ held }) => held / share));
       const warning =
-        notices.length > 0 ? `${notices.join(" ")} Requests for more will fail or wait.` : undefined;
+        isNear || near.length > 0
+          ? warningOf({
+              code: "LIMIT_NEAR",
+              noun,
+              limit,
+              used: isNear ? used : undefined,
+              share,
+              holders: near,
+            })
+          : undefined;
       return { name, used, ratio, warning };
     });
   }

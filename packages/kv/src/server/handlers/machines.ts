@@ -1,6 +1,6 @@
 /** Serves application-defined machines: decides which commands may enter the log, and answers queries. */
 
-import { type Notice, notices, QuorateError } from "@quorate/base";
+import { QuorateError } from "@quorate/base";
 import {
   type CommandOf,
   type CommandResult,
@@ -11,9 +11,9 @@ import {
 } from "@quorate/protocol";
 import {
   fitness,
+  type LocalStatus,
   type MemberId,
   membersOf,
-  type NodeStatus,
   nodeIdOf,
   type RaftNode,
   reachedByQuorum,
@@ -99,7 +99,7 @@ export class MachineGate {
     return new QuorateError("OVERLOADED", message, { retryable: true });
   }
 
-  #versionOn({ member, peers }: NodeStatus, id: MemberId, name: string): number {
+  #versionOn({ member, peers }: LocalStatus, id: MemberId, name: string): number {
     const offered =
       id === member
         ? this.#ports.host.features.offered()
@@ -108,14 +108,14 @@ export class MachineGate {
   }
 
   /** Returns the highest version of the machine that a quorum can run, according to the voters' latest hellos. */
-  #quorumVersion(status: NodeStatus, name: string): number {
+  #quorumVersion(status: LocalStatus, name: string): number {
     const { configuration } = status;
     if (configuration === undefined) return this.#versionOn(status, status.member, name);
     return reachedByQuorum(configuration, (id) => this.#versionOn(status, id, name));
   }
 
   #codeRefusal(
-    status: NodeStatus,
+    status: LocalStatus,
     { name, version }: CommandOf<"machineCommand">,
     ofQuorum: number,
   ): QuorateError | undefined {
@@ -142,7 +142,7 @@ export class MachineGate {
   }
 
   /** A node that has halted a machine reconnects to announce that, so its peers may be disconnected for a moment. */
-  #hasFitterVoter({ member, configuration, peers }: NodeStatus, hasHalted: boolean): boolean {
+  #hasFitterVoter({ member, configuration, peers }: LocalStatus, hasHalted: boolean): boolean {
     if (configuration === undefined) return false;
     const { features } = this.#ports.host;
     const offers = new Map(
@@ -156,7 +156,7 @@ export class MachineGate {
 }
 
 /** A member that is not connected receives no commands, so it needs no image yet. */
-function isLackedByMember({ configuration, peers }: NodeStatus, name: string, version: number): boolean {
+function isLackedByMember({ configuration, peers }: LocalStatus, name: string, version: number): boolean {
   return peers.some(
     ({ member, connected, features }) =>
       connected &&
@@ -195,31 +195,4 @@ export function queryMachine(
   // `UNAVAILABLE` makes the client try another node.
   const message = problem ?? `This node is loading the machine "${name}".`;
   return failed(new QuorateError("UNAVAILABLE", message, { retryable: true }));
-}
-
-export function machineWarnings({ store, runs }: MachineHost, status: NodeStatus): readonly Notice[] {
-  const problems = [...new Set([...store.machines.keys(), ...store.machineCode.keys()])].flatMap((name) => {
-    const run = runs.get(name);
-    return machineProblem(store, name, 1) ?? run?.halt ?? notices("MACHINE_SAVE_FAILED", run?.saveFailure);
-  });
-  const ofCode = [...store.machineCode].flatMap(([name, code]) => {
-    const needed = code.minVersion ?? code.version;
-    const isNew = needed > (store.machines.get(name)?.version ?? 0);
-    return [...code.warnings(), ...(isNew ? upgradeWarnings(status, name, needed) : [])];
-  });
-  return [...problems, ...ofCode];
-}
-
-/** The node stays ready, because a rolling deployment would otherwise never reach a majority. */
-function upgradeWarnings({ configuration, peers }: NodeStatus, name: string, needed: number): Notice[] {
-  const versionOn = (id: MemberId): number => {
-    const peer = peers.find(({ member, connected }) => member === id && connected);
-    return peer === undefined ? needed : (peer.features?.get(name) ?? 0);
-  };
-  if (configuration === undefined || reachedByQuorum(configuration, versionOn) >= needed) return [];
-  return notices(
-    "MACHINE_UPGRADE_PENDING",
-    `Commands of this node's definition of the machine "${name}" fail until a majority of the voters has version ${needed}. ` +
-      "Continue the deployment. To write during an upgrade, set minVersion to the previous version.",
-  );
 }

@@ -1,7 +1,5 @@
-/** Reports the members of the cluster. The node decides about changes to them, through a `MembershipService`. */
-import type { Notice } from "@quorate/base";
 import type { MemberReport, MembershipReport, RequestBody } from "@quorate/protocol";
-import { type Configuration, type Member, membersOf, type NodeStatus, nodeIdOf } from "@quorate/raft";
+import { type Configuration, type LocalStatus, type Member, membersOf, nodeIdOf } from "@quorate/raft";
 import type { AutopilotTask } from "../tasks/leaderTerm.ts";
 import type { TermScope } from "../tasks/termScope.ts";
 
@@ -19,8 +17,6 @@ export interface KnownVersions {
 export interface MembershipService {
   /** Creates the autopilot that decides requests until the scope ends. */
   createAutopilot(scope: TermScope): AutopilotTask;
-  /** They appear in the node's status. */
-  warnings(): readonly Notice[];
   /** Rejects with a `QuorateError`. */
   handle(request: MemberRequest, versions: KnownVersions): Promise<MembershipReport>;
 }
@@ -28,11 +24,11 @@ export interface MembershipService {
 export function targetVoters({
   configuration,
   initialVoters,
-}: Pick<NodeStatus, "configuration" | "initialVoters">): number {
+}: Pick<LocalStatus, "configuration" | "initialVoters">): number {
   return configuration?.directives?.targetVoters || (initialVoters >= 5 ? 5 : 3);
 }
 
-export function membershipReport(status: NodeStatus): MembershipReport {
+export function membershipReport(status: LocalStatus): MembershipReport {
   const { clusterId = "", configuration, configurationIndex: index } = status;
   const members = configuration === undefined ? [] : membersOf(configuration);
   return {

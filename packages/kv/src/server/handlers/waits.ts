@@ -1,6 +1,6 @@
 import type { Cancel, Clock, Steps, WorkQueue } from "@quorate/base";
 import { type ByteString, prefixRange } from "@quorate/protocol";
-import type { NodeStatus } from "@quorate/raft";
+import type { LocalStatus } from "@quorate/raft";
 import type { Applied } from "../../machine/index.ts";
 import { RecentLeaseChanges } from "../watches/leaseChanges.ts";
 import { IntervalTree } from "../watches/watchIndex.ts";
@@ -29,7 +29,7 @@ export class LeaseWaits {
   /** The prefixes in `#byPrefix`. */
   readonly #prefixes: IntervalTree<ByteString> = new IntervalTree();
 
-  constructor(clock: Clock, queue: WorkQueue, status: () => NodeStatus) {
+  constructor(clock: Clock, queue: WorkQueue, status: () => LocalStatus) {
     this.recent = new RecentLeaseChanges(() => status().appliedIndex);
     this.#queue = queue;
     this.#bySession = new WaitList(clock, queue);

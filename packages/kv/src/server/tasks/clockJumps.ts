@@ -2,7 +2,9 @@
  * Detects that the wall clock was set. Delayed messages and schedules follow that clock, and a node cannot know whether
  * the old or the new time is right, so it only warns.
  */
-import { type Clock, showTime } from "@quorate/base";
+
+import { type Clock, type Notice, showTime } from "@quorate/base";
+import { warningOf } from "@quorate/protocol";
 
 /** Time synchronization corrects a running clock by much less. */
 const minJumpMs = 10_000;
@@ -20,7 +22,7 @@ export class ClockJumps {
   }
 
   /** Compares the clocks with the previous call. The node's log calls it every second. */
-  warning(): string | undefined {
+  warning(): Notice | undefined {
     // Unlike `nowMs`, `bootMs` includes the time for which the machine was suspended.
     const bootMs = this.#clock.bootMs();
     const offsetMs = this.#clock.wallMs() - bootMs;
@@ -36,10 +38,6 @@ export class ClockJumps {
     this.#offsetMs = offsetMs;
     if (this.#largest === undefined) return undefined;
     const { fromMs, byMs: largestMs } = this.#largest;
-    return (
-      `The wall clock of this node jumped from ${showTime(fromMs)} to ${showTime(fromMs + largestMs)}. If the node was ` +
-      "the leader, delayed messages may be delivered early or late. Schedules that ran on this host may have skipped " +
-      "occurrences. Check the host's time synchronization. This warning ends an hour after the last jump."
-    );
+    return warningOf({ code: "CLOCK_JUMPED", from: showTime(fromMs), to: showTime(fromMs + largestMs) });
   }
 }

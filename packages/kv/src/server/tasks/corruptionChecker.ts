@@ -9,13 +9,15 @@
  * if the stores differ, and halts a machine that differs on the node that has noticed it.
  */
 
-import { type Logger, QuorateError } from "@quorate/base";
+import { type Logger, type Notice, QuorateError } from "@quorate/base";
 import {
   type CommandOf,
   type CommandResult,
   decodeProposal,
+  divergenceRemedy,
   encodeProposal,
   peekCommandKind,
+  warningOf,
 } from "@quorate/protocol";
 import { type Entry, nodeIdOf, type RaftNode } from "@quorate/raft";
 import { comparableDigest } from "../../machine/index.ts";
@@ -55,14 +57,14 @@ export class CorruptionChecker {
   readonly #ports: CorruptionCheckerPorts;
   /** This node's digests by log index. */
   readonly #digests: Map<number, Check> = new Map();
-  #warning: string | undefined;
+  #warning: Notice | undefined;
 
   constructor(ports: CorruptionCheckerPorts) {
     this.#ports = ports;
   }
 
   /** The warning about a mismatch of the stores. It lasts until the store is found equal to that of another node. */
-  get warning(): string | undefined {
+  get warning(): Notice | undefined {
     return this.#warning;
   }
 
@@ -121,18 +123,12 @@ export class CorruptionChecker {
     const { index, digest, machines, node } = theirs;
     const isStoreEqual = own.digest[0] === digest[0] && own.digest[1] === digest[1];
     const differing = differingMachines(own, theirs);
-    const remedy =
-      "If no other node reports this, remove this node and add it again with an empty data directory. " +
-      `If the other nodes report it too, replace ${node}`;
-    if (!isStoreEqual) {
-      this.#warning =
-        `At entry ${index} the store of this node differed from that of the leader, ${node}. ` +
-        `One of the two stores is corrupt. ${remedy}.`;
-    } else if (node !== nodeIdOf(this.#ports.node.member)) this.#warning = undefined;
+    if (!isStoreEqual) this.#warning = warningOf({ code: "STATE_DIVERGED", index, leader: node });
+    else if (node !== nodeIdOf(this.#ports.node.member)) this.#warning = undefined;
     for (const { name } of differing) {
       const reason =
         `At entry ${index} it differed from that of the leader, ${node}. Make its apply() deterministic, and raise ` +
-        `its version whenever apply() changes. ${remedy}, and restart the others.`;
+        `its version whenever apply() changes. ${divergenceRemedy(node)}, and restart the others.`;
       runs.get(name)?.diverged(reason);
     }
     if (isStoreEqual && differing.length === 0) return;

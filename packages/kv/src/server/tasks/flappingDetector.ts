@@ -6,8 +6,8 @@
  * its Raft term. Flapping only causes a warning.
  */
 
-import type { Clock } from "@quorate/base";
-import { type ByteString, type GrantEnd, textOfByteString } from "@quorate/protocol";
+import type { Clock, Notice } from "@quorate/base";
+import { type ByteString, type GrantEnd, textOfByteString, warningOf } from "@quorate/protocol";
 import type { EndedGrant } from "../../machine/index.ts";
 
 /** A lease is flapping if it is lost this many times within `flappingWindowMs`. */
@@ -53,8 +53,11 @@ export class FlappingDetector {
     return [...this.#flapping];
   }
 
-  get warnings(): readonly string[] {
-    return this.names.slice(-maxWarnings).map(flappingMessage);
+  get warnings(): readonly Notice[] {
+    const facts = { code: "LEASE_FLAPPING", losses: flappingLosses, windowMs: flappingWindowMs } as const;
+    return this.names
+      .slice(-maxWarnings)
+      .map((name) => warningOf({ ...facts, lease: textOfByteString(name) }));
   }
 
   applied(ended: readonly EndedGrant[]): void {
@@ -81,12 +84,4 @@ export class FlappingDetector {
     const known = this.#current.get(name) ?? this.#previous.get(name) ?? [];
     return known.filter((atMs) => atMs >= sinceMs);
   }
-}
-
-function flappingMessage(name: ByteString): string {
-  return (
-    `The lease ${JSON.stringify(textOfByteString(name))} was lost ${flappingLosses} times within ` +
-    `${flappingWindowMs / 60_000} minutes without being released. Check whether its holders crash, disconnect ` +
-    "or stall, and whether its time to live is too short. For details, run quorate lease show."
-  );
 }

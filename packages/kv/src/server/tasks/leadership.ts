@@ -1,7 +1,7 @@
 /** Follows the node's role, and keeps one `LeaderTerm` for as long as the node leads. */
 
 import { type Cancel, limitLogger } from "@quorate/base";
-import type { NodeStatus } from "@quorate/raft";
+import type { LocalStatus } from "@quorate/raft";
 import { LeaderTerm, type TermOptions, type TermPorts } from "./leaderTerm.ts";
 
 export class Leadership {
@@ -37,7 +37,7 @@ export class Leadership {
     this.#endTerm();
   }
 
-  #roleChanged({ role, term, leader }: Pick<NodeStatus, "role" | "term" | "leader">): void {
+  #roleChanged({ role, term, leader }: Pick<LocalStatus, "role" | "term" | "leader">): void {
     this.#measureTerm(leader === undefined ? undefined : term);
     if (role === "leader" && this.#current?.term === term) return;
     this.#endTerm();

@@ -7,15 +7,18 @@
  * free descriptors also closes it. An absent lifeline proves nothing either, because it may be on another host. The
  * proof is that a lifeline is absent where it was once reached.
  */
+
 import {
   type Backoff,
   backoffMs,
   type Cancel,
   cancellable,
+  type Notice,
   QuorateError,
   sleep,
   type WorkQueue,
 } from "@quorate/base";
+import { warningOf } from "@quorate/protocol";
 import { isLimited, userById, userShare } from "../../machine/index.ts";
 import { type DetectorPorts, SessionGroups } from "./sessionGroups.ts";
 
@@ -69,22 +72,21 @@ export class Witness {
     });
   }
 
-  warnings(): string[] {
+  warnings(): Notice[] {
     const { lifelines, store } = this.#ports;
     const all = [...this.#byOwner];
     const blocked = all.filter(([, { waiting }]) => waiting.size > 0);
     if (blocked.length === 0) return [];
     const countLocal = ({ watched }: Processes): number =>
       [...watched.keys()].filter((lifeline) => lifelines.wasReached(lifeline)).length;
-    const consequence = "If another one dies, its sessions last until they expire.";
     if (all.reduce((sum, [, each]) => sum + countLocal(each), 0) >= lifelines.capacity) {
-      return [`This node watches its limit of ${lifelines.capacity} processes on its host. ${consequence}`];
+      return [warningOf({ code: "WITNESS_FULL", limit: lifelines.capacity })];
     }
     return blocked
       .filter(([owner, each]) => countLocal(each) >= this.#shareOf(owner))
       .map(([owner]) => {
         const user = userById(store.access, owner)?.name ?? `#${owner}`;
-        return `The user "${user}" has its share of ${this.#shareOf(owner)} watched processes on this node's host. ${consequence}`;
+        return warningOf({ code: "WITNESS_FULL", limit: this.#shareOf(owner), user });
       });
   }
 

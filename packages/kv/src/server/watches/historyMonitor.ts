@@ -2,7 +2,9 @@
  * Warns if writes replace the whole history faster than a watch leaves a node that has fallen behind. Such a watch
  * would end with `COMPACTED`, however quiet its own keys are.
  */
-import type { Clock } from "@quorate/base";
+
+import type { Clock, Notice } from "@quorate/base";
+import { warningOf } from "@quorate/protocol";
 import { currentLimitMs } from "@quorate/raft/internal";
 import type { StoreState } from "../../machine/index.ts";
 
@@ -39,16 +41,19 @@ export class HistoryMonitor {
   }
 
   /** A compaction or a large delete also empties the history, so the condition must have lasted. */
-  get warning(): string | undefined {
+  get warning(): Notice | undefined {
     const { store, clock } = this.#ports;
     const { atMs } = this.#mark;
     if (this.#short === undefined || atMs - this.#short.sinceMs < this.#moveMs) return undefined;
     if (clock.nowMs() - atMs >= this.#moveMs) return undefined;
     const limit = store.history.size >= store.limits.historyRevisions ? "historyRevisions" : "historyBytes";
-    return (
-      `The history holds only ${(this.#short.spanMs / 1_000).toFixed(1)} s of writes, but a watch needs ` +
-      `${(this.#moveMs / 1_000).toFixed(0)} s to leave a node that falls behind. It would end with COMPACTED. ` +
-      `Raise ${limit} above ${store.limits[limit]} with cluster.setLimits() or quorate limits.`
-    );
+    const { spanMs } = this.#short;
+    return warningOf({
+      code: "HISTORY_SHORT",
+      spanMs,
+      neededMs: this.#moveMs,
+      limit,
+      value: store.limits[limit],
+    });
   }
 }

@@ -14,7 +14,7 @@ import {
 } from "@quorate/base";
 import { isVoter, type MemberId, membersOf, nodeIdOf } from "../../core/index.ts";
 import type { Departure, LogStore, MemberRequest, PeerAddress } from "../../ports/index.ts";
-import type { NodeStatus } from "../raftNode.ts";
+import type { LocalStatus } from "../raftNode.ts";
 import type { StartOptions } from "../startOptions.ts";
 import type { Action, Facts, Observation, Settings, StandingState, Transition } from "./contract.ts";
 import { firstStanding } from "./start.ts";
@@ -28,7 +28,7 @@ export interface StandingPorts
   readonly log: Pick<LogStore, "lifecycle" | "ruleOutBootstrap">;
   readonly clock: Clock;
   readonly logger: Logger;
-  status(): NodeStatus;
+  status(): LocalStatus;
   changed(standing: Standing): void;
   coordinateBootstrap(): void;
   stopDialling(): void;
@@ -192,7 +192,7 @@ export class StandingDriver {
  * The address in the log is outdated if a member was restarted elsewhere, so the advertised one counts too. The log may
  * even name no current member, if all of them joined while this node was away.
  */
-function othersIn({ member: self, configuration, peers, discovered }: NodeStatus): PeerAddress[] {
+function othersIn({ member: self, configuration, peers, discovered }: LocalStatus): PeerAddress[] {
   const advertised = peers.map(({ member, address }) => ({ id: member, address }));
   const logged = configuration === undefined ? [] : membersOf(configuration);
   const moved = logged.filter((one) => !advertised.some(({ address }) => address === one.address));

@@ -1,8 +1,7 @@
 /** Writes a node's warnings to its log. The code that computes a warning does not log it. */
 
-import type { Cancel, Clock, Logger, Notice, WarningCode } from "@quorate/base";
+import type { Clock, Logger, Notice, WarningCode } from "@quorate/base";
 
-const intervalMs = 1_000;
 /** A warning that lasts is logged again, because it may begin weeks before it matters. */
 const repeatMs = 3_600_000;
 /** Every start or rolling restart causes these, so they are logged only if they last longer than a restart. */
@@ -27,59 +26,34 @@ interface Period {
   loggedMs: number | undefined;
 }
 
-interface WarningLogPorts {
-  readonly clock: Clock;
-  readonly logger: Logger;
-  warnings(): readonly Notice[];
-  /** Stops the node instead of the process if `fn` throws. */
-  guard(fn: () => void): void;
-}
-
 export class WarningLog {
-  readonly #ports: WarningLogPorts;
+  readonly #clock: Clock;
+  readonly #logger: Logger;
   readonly #periods = new Map<WarningCode, Period>();
-  #cancelTimer: Cancel | undefined;
-  #isStopped = false;
 
-  constructor(ports: WarningLogPorts) {
-    this.#ports = ports;
+  constructor(clock: Clock, logger: Logger) {
+    this.#clock = clock;
+    this.#logger = logger;
   }
 
-  /** Checks after `delayMs`, and from then on every second. */
-  start(delayMs: number = intervalMs): void {
-    if (this.#isStopped) return;
-    this.#cancelTimer?.();
-    this.#cancelTimer = this.#ports.clock.after(delayMs, () => {
-      this.start();
-      this.#ports.guard(() => this.#check());
-    });
-  }
-
-  /** Checks once more, because a new warning may explain why the node has stopped. */
-  stop(): void {
-    this.#isStopped = true;
-    this.#cancelTimer?.();
-    this.#ports.guard(() => this.#check());
-  }
-
-  #check(): void {
-    const warnings = this.#ports.warnings();
+  /** Call it regularly with the current warnings. */
+  update(warnings: readonly Notice[]): void {
     const codes = new Set(warnings.map(({ code }) => code));
     for (const code of codes) {
       const messages = warnings.filter((each) => each.code === code).map(({ message }) => message);
-      this.#update(code, messages);
+      this.#seen(code, messages);
     }
     for (const [code, { seenMs, loggedMs }] of this.#periods) {
-      const isRecent = loggedMs !== undefined && this.#ports.clock.nowMs() - seenMs < endAfterMs;
+      const isRecent = loggedMs !== undefined && this.#clock.nowMs() - seenMs < endAfterMs;
       if (codes.has(code) || isRecent) continue;
       this.#periods.delete(code);
-      if (loggedMs !== undefined) this.#ports.logger.info({ code }, `The warning ${code} has ended.`);
+      if (loggedMs !== undefined) this.#logger.info({ code }, `The warning ${code} has ended.`);
     }
   }
 
   /** A changed message alone is not news, because many messages contain a current figure. */
-  #update(code: WarningCode, messages: readonly string[]): void {
-    const nowMs = this.#ports.clock.nowMs();
+  #seen(code: WarningCode, messages: readonly string[]): void {
+    const nowMs = this.#clock.nowMs();
     const period = this.#periods.get(code) ?? {
       sinceMs: nowMs,
       seenMs: nowMs,
@@ -96,7 +70,7 @@ export class WarningLog {
     if (isDue) period.loggedMs = nowMs;
     for (const message of messages) {
       if (isDue || !known.includes(message)) {
-        this.#ports.logger[errorCodes.includes(code) ? "error" : "warn"]({ code }, message);
+        this.#logger[errorCodes.includes(code) ? "error" : "warn"]({ code }, message);
       }
     }
   }
