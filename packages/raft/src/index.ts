@@ -3,25 +3,7 @@ export * from "./core/index.ts";
 export { type Features, fitness, formatFeatures, maxFeatures, parseFeatures } from "./node/features.ts";
 export { startNode } from "./node/node.ts";
 export { maxPriority, type RaftOptions } from "./node/options.ts";
-export type {
-  Applied,
-  ChangeOptions,
-  DiskStatus,
-  LocalStatus,
-  LowDisk,
-  NodeEvent,
-  PeerStatus,
-  QuorumTime,
-  RaftNode,
-  RaftRequests,
-  RaftStatus,
-  ReadPoint,
-  SnapshotEvent,
-  SnapshotStatus,
-  TransferOptions,
-  TransferResult,
-  WaitOptions,
-} from "./node/raftNode.ts";
+export type * from "./node/raftNode.ts";
 export type { MembershipOptions, StartOptions } from "./node/startOptions.ts";
 export { notCurrent } from "./node/waiters.ts";
 export * from "./ports/index.ts";

@@ -39,37 +39,10 @@ export {
 export type * from "./messages.ts";
 export { stalledMs } from "./persistence.ts";
 export type { InflightAppend, Progress, SnapshotUpload } from "./progress.ts";
-export {
-  hasQuorum,
-  isJoint,
-  isMember,
-  isVoter,
-  majorityOf,
-  membersOf,
-  reachedByQuorum,
-  votersOf,
-  votersOnly,
-} from "./quorum.ts";
+export * from "./quorum.ts";
 export { createRandom, nextBetween, nextUint32, type RandomState } from "./random.ts";
 export { isBehind, isPending } from "./snapshot/compaction.ts";
-export type {
-  DiskState,
-  ElectionState,
-  FollowerState,
-  ForwardedRound,
-  ForwardingState,
-  HardState,
-  IncomingSnapshot,
-  LeaderRead,
-  LeaderState,
-  Outbox,
-  OutstandingWrite,
-  RaftState,
-  ReadRound,
-  SnapshotsState,
-  TransferState,
-  WaitingEnvelope,
-} from "./state.ts";
+export type * from "./state.ts";
 export { step, takeEffects } from "./step.ts";
 export { tickNeedsInput } from "./timers.ts";
 export * from "./types.ts";

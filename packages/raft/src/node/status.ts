@@ -5,6 +5,7 @@ import {
   asIndex,
   asTerm,
   type Configuration,
+  configurationOf,
   isMember,
   type MemberId,
   membersOf,
@@ -12,8 +13,9 @@ import {
   nodeIdOf,
   type Progress,
   type RaftState,
+  type RecoveryTarget,
 } from "../core/index.ts";
-import type { BrokenLink, LogStore } from "../ports/index.ts";
+import type { BrokenLink, LogStore, PeerAddress } from "../ports/index.ts";
 import type { CoreDriver } from "./coreDriver.ts";
 import type { DiskMonitor } from "./diskSpace.ts";
 import type { LocalMembership } from "./localMembership.ts";
@@ -23,10 +25,10 @@ import type { Readiness } from "./readiness.ts";
 import { notRunningReason } from "./requestRefusal.ts";
 import { foundMembers, type StandingState } from "./standing/contract.ts";
 
-export interface StatusSources<Result> {
+export interface StatusSources {
   readonly member: MemberId;
   readonly log: LogStore;
-  readonly driver: CoreDriver<Result> | undefined;
+  readonly driver: Pick<CoreDriver<unknown>, "state" | "appliedIndex"> | undefined;
   readonly readiness: Readiness | undefined;
   readonly peers: PeerRegistry;
   readonly brokenLinks: readonly BrokenLink[];
@@ -41,94 +43,51 @@ export interface StatusSources<Result> {
   readonly disk: Pick<DiskMonitor, "status" | "hasReportedLow">;
 }
 
-export function localStatus<Result>(sources: StatusSources<Result>): LocalStatus {
+const noIndex = asIndex(0);
+
+/** This function must be fast, because it runs for client requests. `driver` is undefined until the core runs. */
+export function localStatus(sources: StatusSources): LocalStatus {
   const { member, log, driver, standing } = sources;
   const { lifecycle } = log;
-  const common = {
+  const bootstrap = lifecycle.kind === "initialized" ? lifecycle.bootstrap : undefined;
+  const lostTarget = lifecycle.kind === "metadataLost" ? lifecycle.recoveryTarget : undefined;
+  const state = driver?.state;
+  const newest = state && newestConfiguration(state.log);
+  return {
     member,
     standing: standing.kind,
-    clusterId: lifecycle.kind === "initialized" ? lifecycle.bootstrap.clusterId : undefined,
+    clusterId: bootstrap?.clusterId,
     bootCount: log.bootCount,
     disk: sources.disk.status,
-  };
-  if (driver === undefined) {
-    const warnings = [...sources.warnings];
-    if (lifecycle.kind === "metadataLost") {
-      warnings.push({ code: "RECOVERING", lost: "metadata", untilIndex: lifecycle.recoveryTarget.lastIndex });
-    }
-    const reason = joinReason(sources);
-    if (reason !== undefined) warnings.push({ code: "JOINING", reason });
-    return {
-      ...common,
-      notReadyReason: notReadyReason(sources),
-      warnings,
-      discovered: foundMembers(standing),
-      initialVoters: 0,
-      role: "follower",
-      term: asTerm(0),
-      leader: undefined,
-      leaderAddress: undefined,
-      candidateAddress: undefined,
-      commitIndex: asIndex(0),
-      appliedIndex: asIndex(0),
-      lastIndex: asIndex(0),
-      durableIndex: asIndex(0),
-      compactedIndex: asIndex(0),
-      snapshot: undefined,
-      configuration: undefined,
-      configurationIndex: asIndex(0),
-      removedAt: undefined,
-      recoveryTarget: lifecycle.kind === "metadataLost" ? lifecycle.recoveryTarget : undefined,
-      peers: [],
-    };
-  }
-  return runningStatus(sources, driver, common);
-}
-
-function runningStatus<Result>(
-  sources: StatusSources<Result>,
-  driver: CoreDriver<Result>,
-  common: Pick<LocalStatus, "standing" | "clusterId" | "bootCount">,
-): LocalStatus {
-  const { member, own } = sources;
-  const { lifecycle } = sources.log;
-  const { state } = driver;
-  const { index: configurationIndex, configuration } = newestConfiguration(state.log);
-  return {
-    // This function must be fast, because it runs for client requests. It avoids `...common`, because V8 is much slower
-    // at adding properties after a spread.
-    member,
-    standing: common.standing,
-    clusterId: common.clusterId,
-    bootCount: common.bootCount,
-    disk: sources.disk.status,
     notReadyReason: notReadyReason(sources),
-    warnings: warningsOf(sources, configuration, state),
-    discovered:
-      state.leader === undefined
-        ? sources.peers.unknownPeers().map(({ id, address }) => ({ nodeId: nodeIdOf(id), address }))
-        : [],
-    initialVoters: lifecycle.kind === "initialized" ? lifecycle.bootstrap.configuration.voters.length : 0,
-    role: state.role,
-    term: state.currentTerm,
-    leader: state.leader,
-    leaderAddress: state.leader === undefined ? undefined : addressOf(sources, state.leader),
-    candidateAddress: candidateAddress(sources, state),
-    commitIndex: state.commitIndex,
-    appliedIndex: driver.appliedIndex,
-    lastIndex: state.log.lastIndex,
-    durableIndex: state.disk.durableIndex,
-    compactedIndex: state.log.lastIncluded.index,
-    snapshot: snapshotStatus(state),
-    configuration,
-    configurationIndex,
-    removedAt: own.removedAt,
-    recoveryTarget: state.recoveryTarget,
-    peers: peerStatuses(sources, configuration, (peer) => state.leaderState?.peers.get(peer)),
+    warnings: state ? runningWarnings(sources, state) : startingWarnings(sources, lostTarget),
+    discovered: state ? discoveredPeers(sources, state) : foundMembers(standing),
+    initialVoters: (state && bootstrap?.configuration.voters.length) ?? 0,
+    role: state?.role ?? "follower",
+    term: state?.currentTerm ?? asTerm(0),
+    leader: state?.leader,
+    leaderAddress: state?.leader && addressOf(sources, state.leader),
+    candidateAddress: state && candidateAddress(sources, state),
+    commitIndex: state?.commitIndex ?? noIndex,
+    appliedIndex: driver?.appliedIndex ?? noIndex,
+    lastIndex: state?.log.lastIndex ?? noIndex,
+    durableIndex: state?.disk.durableIndex ?? noIndex,
+    compactedIndex: state?.log.lastIncluded.index ?? noIndex,
+    snapshot: state && snapshotStatus(state),
+    configuration: newest?.configuration,
+    configurationIndex: newest?.index ?? noIndex,
+    removedAt: state && sources.own.removedAt,
+    recoveryTarget: state ? state.recoveryTarget : lostTarget,
+    peers: state ? peerStatuses(sources, state) : [],
   };
 }
 
-function notReadyReason<Result>(sources: StatusSources<Result>): NotReady | undefined {
+function discoveredPeers({ peers }: StatusSources, { leader }: RaftState): readonly PeerAddress[] {
+  if (leader !== undefined) return [];
+  return peers.unknownPeers().map(({ id, address }) => ({ nodeId: nodeIdOf(id), address }));
+}
+
+function notReadyReason(sources: StatusSources): NotReady | undefined {
   const { standing, isSuspended, readiness, log } = sources;
   if (standing.kind === "closed" || standing.kind === "stopping") return standing.kind;
   if (isSuspended) return "suspended";
@@ -138,17 +97,23 @@ function notReadyReason<Result>(sources: StatusSources<Result>): NotReady | unde
   return joinReason(sources) ?? { message: notRunningReason[log.lifecycle.kind] };
 }
 
-function joinReason<Result>({ standing, greetsItself }: StatusSources<Result>): NotReady | undefined {
+function joinReason({ standing, greetsItself }: StatusSources): NotReady | undefined {
   if (standing.kind === "joining" || standing.kind === "added")
     return { message: standing.search.reason.message };
   return greetsItself ? "unreached" : undefined;
 }
 
-function warningsOf<Result>(
-  sources: StatusSources<Result>,
-  configuration: Configuration,
-  { leader, recoveryTarget }: RaftState,
-): readonly WarningCondition[] {
+function startingWarnings(sources: StatusSources, lost: RecoveryTarget | undefined): WarningCondition[] {
+  const warnings = [...sources.warnings];
+  const reason = joinReason(sources);
+  if (lost !== undefined) warnings.push({ code: "RECOVERING", lost: "metadata", untilIndex: lost.lastIndex });
+  if (reason !== undefined) warnings.push({ code: "JOINING", reason });
+  return warnings;
+}
+
+function runningWarnings(sources: StatusSources, state: RaftState): WarningCondition[] {
+  const { leader, recoveryTarget } = state;
+  const configuration = configurationOf(state.log);
   const { member, peers, readiness, own } = sources;
   const hasStopped = ({ nodeId }: BrokenLink): boolean =>
     membersOf(configuration).some(
@@ -178,10 +143,7 @@ export function isStopping(
   return directives?.stopping.includes(`${id}/${bootCount}`) === true;
 }
 
-function candidateAddress<Result>(
-  sources: StatusSources<Result>,
-  { leader, vote }: RaftState,
-): string | undefined {
+function candidateAddress(sources: StatusSources, { leader, vote }: RaftState): string | undefined {
   const isKnown = leader === undefined && vote !== undefined && vote !== sources.member;
   return isKnown ? addressOf(sources, vote) : undefined;
 }
@@ -191,12 +153,8 @@ function snapshotStatus({ snapshots }: RaftState): LocalStatus["snapshot"] {
   return newest === undefined ? undefined : { index: newest.lastIncluded.index, bytes: newest.bytes };
 }
 
-function peerStatuses<Result>(
-  sources: StatusSources<Result>,
-  configuration: Configuration,
-  progressOf: (peer: MemberId) => Progress | undefined,
-): readonly PeerStatus[] {
-  return membersOf(configuration)
+function peerStatuses(sources: StatusSources, state: RaftState): readonly PeerStatus[] {
+  return membersOf(configurationOf(state.log))
     .filter((peer) => peer.id !== sources.member)
     .map((peer) => ({
       member: peer.id,
@@ -209,7 +167,7 @@ function peerStatuses<Result>(
       isDiskLow: sources.disk.hasReportedLow(peer.id),
       isRolledBack: sources.peers.isRolledBack(peer.id),
       priority: sources.peers.priorityOf(peer.id),
-      ...progressStatus(progressOf(peer.id)),
+      ...progressStatus(state.leaderState?.peers.get(peer.id)),
     }));
 }
 
@@ -233,9 +191,6 @@ function progressStatus(
   };
 }
 
-function addressOf<Result>(
-  { member, ownAddress, peers }: StatusSources<Result>,
-  wanted: MemberId,
-): string | undefined {
+function addressOf({ member, ownAddress, peers }: StatusSources, wanted: MemberId): string | undefined {
   return wanted === member ? ownAddress : peers.addressOf(wanted);
 }
