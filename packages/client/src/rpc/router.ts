@@ -24,7 +24,7 @@ import { EndpointSet } from "./endpointSet.ts";
 import { hedge, shuffle } from "./hedge.ts";
 import { ConnectionPool, type PoolPorts, slowStepMs } from "./pool.ts";
 import { formatStatus, leads, likelySuccessor } from "./reportedStatus.ts";
-import { HomeRoute, LeaderRoute, type NodeStatus } from "./routes.ts";
+import { HomeRoute, LeaderRoute, type NodeAnswer } from "./routes.ts";
 import { isRelated, surveyClusters } from "./survey.ts";
 import { WarmConnections } from "./warmConnections.ts";
 
@@ -48,7 +48,7 @@ export interface RouterOptions {
 }
 
 export type StatusResult =
-  | ({ readonly kind: "answered" } & NodeStatus)
+  | ({ readonly kind: "answered" } & NodeAnswer)
   | { readonly kind: "failed"; readonly endpoint: string; readonly reason: string };
 
 /** How long to wait for an endpoint before also trying the next one. */
@@ -331,10 +331,10 @@ export class Router {
   }
 
   async #searchLeader(): Promise<DiscoveryResult> {
-    const leaders: NodeStatus[] = [];
-    const others: NodeStatus[] = [];
-    let replacement: NodeStatus | undefined;
-    const accept = (result: NodeStatus): boolean => {
+    const leaders: NodeAnswer[] = [];
+    const others: NodeAnswer[] = [];
+    let replacement: NodeAnswer | undefined;
+    const accept = (result: NodeAnswer): boolean => {
       if (!this.#isInCluster(result.connection)) {
         if (this.#isReplacement(result)) replacement = result;
         return false;
@@ -368,7 +368,7 @@ export class Router {
    * A replacement must be at a configured address, because an address from the member list may have been reassigned to
    * another cluster.
    */
-  #isReplacement({ connection, status }: NodeStatus): boolean {
+  #isReplacement({ connection, status }: NodeAnswer): boolean {
     return (
       status.leader !== "" &&
       this.endpointSet.configured.includes(connection.endpoint) &&
@@ -401,7 +401,7 @@ export class Router {
     else if (this.#isInOtherCluster(result.connection)) this.#leader.lateStatus ??= result;
   };
 
-  #considerSwitch({ connection, status }: NodeStatus, mayStillRun: boolean): void {
+  #considerSwitch({ connection, status }: NodeAnswer, mayStillRun: boolean): void {
     if (this.#cluster.id === undefined || !this.#isInOtherCluster(connection)) return;
     this.#otherClusterSinceMs ??= this.clock.nowMs();
     if (mayStillRun && this.clock.nowMs() - this.#otherClusterSinceMs < clusterSwitchMs) return;
@@ -427,14 +427,14 @@ export class Router {
   }
 
   /** Guesses which node will become leader. If the guess is wrong, the normal search continues. */
-  #successor(others: readonly NodeStatus[]): Connection | undefined {
+  #successor(others: readonly NodeAnswer[]): Connection | undefined {
     if (!this.#leader.mayGuess) return undefined;
     const candidate = likelySuccessor(others.filter(({ connection }) => this.#isUsable(connection)));
     return candidate && this.#assumeLeader(candidate.connection, "guess");
   }
 
   /** Returns the first acceptable status from the known nodes or from the leaders that they report. */
-  async #queryForLeader(accept: (result: NodeStatus) => boolean): Promise<NodeStatus | undefined> {
+  async #queryForLeader(accept: (result: NodeAnswer) => boolean): Promise<NodeAnswer | undefined> {
     const own = this.#cluster.id === undefined ? this.#options.preferred : undefined;
     const candidates = this.#candidates([own, this.#leader.hint]);
     const response = await hedge<StatusResult>({
@@ -451,7 +451,7 @@ export class Router {
     return response?.kind === "answered" ? response : undefined;
   }
 
-  #follow({ connection, status }: NodeStatus): Connection {
+  #follow({ connection, status }: NodeAnswer): Connection {
     this.servedBy(connection, status.revision);
     this.#otherClusterSinceMs = undefined;
     this.#leader.follow({ connection, status });

@@ -8,7 +8,7 @@ import type { ReportedStatus } from "@quorate/protocol";
 import type { Connection } from "./connection.ts";
 
 /** A status, and the connection on which it arrived. */
-export interface NodeStatus {
+export interface NodeAnswer {
   readonly connection: Connection;
   readonly status: ReportedStatus;
 }
@@ -24,7 +24,7 @@ export class LeaderRoute {
   /** The endpoint that the next search tries first. The failure of an older request can set it in any state. */
   hint: string | undefined;
   /** A response that arrived after its search round, and that the next round uses. */
-  lateStatus: NodeStatus | undefined;
+  lateStatus: NodeAnswer | undefined;
   #state: LeaderState = { kind: "searching" };
   #newestTerm = 0;
   /** The value that `newestTerm` had at the last guess. */
@@ -57,7 +57,7 @@ export class LeaderRoute {
   }
 
   /** Follows a node that reports that it leads. */
-  follow({ connection, status }: NodeStatus): void {
+  follow({ connection, status }: NodeAnswer): void {
     this.#state = { kind: "following", connection };
     this.#newestTerm = status.term;
     this.lateStatus = undefined;
