@@ -82,13 +82,17 @@ interface WaitPorts {
 
 const raftStatuses = new WeakMap<NodeControl, () => WordedStatus>();
 
+function isReady(status: WordedStatus): boolean {
+  return status.notReadyReason === undefined;
+}
+
 export function nodeControl(node: ControlledNode, status: ObservableStatus, ports: WaitPorts): NodeControl {
   const ended = new AbortController();
   void Promise.allSettled([node.closed]).then(() => ended.abort());
   const control: NodeControl = {
     ...node,
     get isReady() {
-      return status.current().notReadyReason === undefined;
+      return isReady(status.current());
     },
     waitUntilReady: (options) =>
       waitUntilReady(node, status, ports.clock, ended.signal, options).finally(ports.hold?.()),
@@ -113,8 +117,7 @@ async function waitUntilReady(
   const { signal, timeoutMs = Infinity } = checkNodeOptions("node.waitUntilReady", given);
   using waiting = new AbortScope(signal, ended);
   if (timeoutMs < Infinity) waiting.onEnd(clock.after(timeoutMs, () => waiting.abort()));
-  if (!waiting.ended && (await status.until(({ notReadyReason }) => notReadyReason === undefined, waiting)))
-    return;
+  if (!waiting.ended && (await status.until(isReady, waiting))) return;
   if (signal?.aborted) {
     throw new QuorateError("ABORTED", "Aborted while waiting for the node to be ready.", {
       cause: signal.reason,

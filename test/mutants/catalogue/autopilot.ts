@@ -130,8 +130,8 @@ export const autopilot: readonly Mutant[] = [
     id: "ready-once-voter",
     name: "a restarted voter is ready before its cluster can reach it",
     file: "packages/node/src/nodeControl.ts",
-    find: "node.status().notReadyReason === undefined",
-    replace: 'node.status().standing === "voter"',
+    find: "status.notReadyReason === undefined",
+    replace: 'status.standing === "voter"',
     killedBy: deploys,
   },
   {

@@ -98,8 +98,9 @@ function notReadyReason(sources: StatusSources): NotReady | undefined {
 }
 
 function joinReason({ standing, greetsItself }: StatusSources): NotReady | undefined {
-  if (standing.kind === "joining" || standing.kind === "added")
+  if (standing.kind === "joining" || standing.kind === "added") {
     return { message: standing.search.reason.message };
+  }
   return greetsItself ? "unreached" : undefined;
 }
 
