@@ -26,7 +26,7 @@ const methods: NodeMethods = {
     if (options.machines?.length) catchStrayErrorsOfThread();
     running = await runNode({ ...options, logger }, { stopClient, metrics: () => hostMetrics });
     const { node, local } = running;
-    local.observeStatus(statusChanged);
+    local.observeStatus((change) => change !== "time" && statusChanged());
     link.beforePost = sendStatus;
     void node.closed
       .then(() => undefined, encode)
@@ -45,6 +45,8 @@ const methods: NodeMethods = {
   },
   metrics(metrics) {
     hostMetrics = metrics;
+    // The host calls this method each second, so the fields that change with time need no message that wakes it.
+    isStatusDue = true;
   },
   setJobState: (state) => running.local.setJobState(state),
   close: (departure) => running.local.close(departure),
