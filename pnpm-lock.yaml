@@ -392,15 +392,27 @@ importers:
       '@quorate/base':
         specifier: workspace:*
         version: link:../base
+      '@quorate/client-base':
+        specifier: workspace:*
+        version: link:../client-base
       '@quorate/protocol':
         specifier: workspace:*
         version: link:../protocol
+      '@quorate/recipes':
+        specifier: workspace:*
+        version: link:../recipes
       '@quorate/transport':
         specifier: workspace:*
         version: link:../transport
-      croner:
-        specifier: 'catalog:'
-        version: 11.2.0
+
+  packages/client-base:
+    dependencies:
+      '@quorate/base':
+        specifier: workspace:*
+        version: link:../base
+      '@quorate/protocol':
+        specifier: workspace:*
+        version: link:../protocol
 
   packages/etcd:
     dependencies:
@@ -551,6 +563,21 @@ importers:
       '@quorate/base':
         specifier: workspace:*
         version: link:../base
+
+  packages/recipes:
+    dependencies:
+      '@quorate/base':
+        specifier: workspace:*
+        version: link:../base
+      '@quorate/client-base':
+        specifier: workspace:*
+        version: link:../client-base
+      '@quorate/protocol':
+        specifier: workspace:*
+        version: link:../protocol
+      croner:
+        specifier: 'catalog:'
+        version: 11.2.0
 
   packages/sim:
     dependencies:

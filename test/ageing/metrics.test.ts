@@ -4,8 +4,8 @@ import { finish } from "@quorate/kv/machine";
 import type { AssembledNode } from "@quorate/node/internal";
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import { expect, it } from "vitest";
-import { RecipeMeters } from "../../packages/client/src/supervision/meters.ts";
 import { NodeMetrics } from "../../packages/node/src/http/metrics.ts";
+import { RecipeMeters } from "../../packages/recipes/src/supervision/meters.ts";
 import { virtualClock } from "../harness/virtualClock.ts";
 
 function namesIn(text: string): string[] {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
-import { parseUnambiguous } from "../../packages/client/src/recipes/schedule/ambiguity.ts";
-import { parseCron } from "../../packages/client/src/recipes/schedule/cron.ts";
+import { parseUnambiguous } from "../../packages/recipes/src/schedule/ambiguity.ts";
+import { parseCron } from "../../packages/recipes/src/schedule/cron.ts";
 import { liveHeapBytes } from "../harness/liveHeap.ts";
 import { isNightly } from "../harness/settings.ts";
 

@@ -1,10 +1,10 @@
 import { deferred, QuorateError, silentLogger, systemRandom, whenAborted } from "@quorate/base";
 import { expect, it, onTestFinished, vi } from "vitest";
-import type { HealthMonitor } from "../../packages/client/src/healthCheck.ts";
-import { failureText, runAttempt } from "../../packages/client/src/supervision/attempt.ts";
-import { RecipeMeters } from "../../packages/client/src/supervision/meters.ts";
-import { Supervisor } from "../../packages/client/src/supervision/supervisor.ts";
-import { limitedWarnings } from "../../packages/client/src/supervision/warnings.ts";
+import type { HealthMonitor } from "../../packages/client-base/src/healthCheck.ts";
+import { limitedWarnings } from "../../packages/client-base/src/warnings.ts";
+import { failureText, runAttempt } from "../../packages/recipes/src/supervision/attempt.ts";
+import { RecipeMeters } from "../../packages/recipes/src/supervision/meters.ts";
+import { Supervisor } from "../../packages/recipes/src/supervision/supervisor.ts";
 import { virtualClock } from "../harness/virtualClock.ts";
 import { advance } from "./fakeCluster.ts";
 
@@ -37,7 +37,7 @@ function setUp() {
     meters,
     warn: limitedWarnings(base),
     hold: () => counted("holds"),
-    probe: async () => state.isDown && Promise.reject(timedOut),
+    kv: { ping: async () => state.isDown && Promise.reject(timedOut) },
   });
   const warnings = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
   onTestFinished(() => warnings.mockRestore());

@@ -80,7 +80,7 @@ it.each(["quorate", "quorate-sim", "quorate-nestjs"] as const)("publint and attw
 
 it("the bundle has the licenses of the packages in it", () => {
   const notices = readFileSync(`${project}/node_modules/quorate/THIRD-PARTY-NOTICES.txt`, "utf8");
-  for (const path of ["cli/commander", "kv/sorted-btree", "etcd/protobufjs", "client/croner"]) {
+  for (const path of ["cli/commander", "kv/sorted-btree", "etcd/protobufjs", "recipes/croner"]) {
     const license = `${root}/packages/${path.replace("/", "/node_modules/")}/LICENSE`;
     expect(notices).toContain(readFileSync(license, "utf8").trim());
   }

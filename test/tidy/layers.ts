@@ -4,6 +4,8 @@
  *   nestjs ─▶ quorate ─▶ cli ─▶ sim ─▶ sim-cluster ─▶ node ─▶ kv, client, etcd ─▶ storage, transport
  *          ─▶ raft, protocol ─▶ base
  *
+ *   client ─▶ recipes ─▶ client-base ─▶ protocol
+ *
  * The simulators must not load ws or LevelDB.
  */
 import { posix } from "node:path";
@@ -17,7 +19,15 @@ const packages: Readonly<Record<string, readonly string[]>> = {
   protocol: ["@quorate/base"],
   transport: ["@quorate/base", "@quorate/protocol", "@quorate/raft", "ws", "msgpackr"],
   storage: ["@quorate/base", "@quorate/raft", "crc-32", "level", "snappyjs"],
-  client: ["@quorate/base", "@quorate/protocol", "@quorate/transport", "croner"],
+  "client-base": ["@quorate/base", "@quorate/protocol"],
+  recipes: ["@quorate/base", "@quorate/client-base", "@quorate/protocol", "croner"],
+  client: [
+    "@quorate/base",
+    "@quorate/client-base",
+    "@quorate/protocol",
+    "@quorate/recipes",
+    "@quorate/transport",
+  ],
   etcd: ["@quorate/base", "@quorate/protocol", "@quorate/raft", "@quorate/transport", "protobufjs"],
   kv: ["@quorate/base", "@quorate/protocol", "@quorate/raft", "@quorate/transport"],
   node: [
@@ -89,8 +99,8 @@ const packages: Readonly<Record<string, readonly string[]>> = {
 const folderOrder: Readonly<Record<string, string>> = {
   "cli/src": "lease node sim cluster commands demo table",
   "cli/src/commands": "cert import",
-  "client/src": "api encoding supervision fencing rpc session lease kv recipes metrics",
-  "client/src/recipes": "group queue schedule shards",
+  "client/src": "api fencing rpc session lease kv metrics",
+  "client-base/src": "api encoding",
   "etcd/src": "wire services server",
   "kv/src": "machine server",
   "kv/src/machine": "mvcc access queue snapshot",
@@ -101,6 +111,7 @@ const folderOrder: Readonly<Record<string, string>> = {
   "raft/src": "core ports node",
   "raft/src/core": "snapshot replication",
   "raft/src/node": "snapshot standing",
+  "recipes/src": "api supervision group queue schedule shards",
   "sim/src": "story nodejs postgres redis virtualCluster checkSafety checkService",
   "sim/src/nodejs": "runtime net modules",
   "sim-cluster/src":
@@ -126,29 +137,21 @@ const layers: readonly Layer[] = [
   { folder: "packages/raft/src/core/", within: [], others: ["@quorate/base/pure"] },
   { folder: "packages/raft/src/ports/", within: ["packages/raft/src/core/"], others: ["@quorate/base"] },
   { folder: "packages/protocol/src/", within: [], others: ["@quorate/base/pure"] },
+  { folder: "packages/client-base/src/api/", within: ["packages/client-base/src/errors.ts"] },
+  { folder: "packages/recipes/src/api/", within: [], others: ["@quorate/client-base", "@quorate/protocol"] },
+  { folder: "packages/client/src/api/", within: [] },
   {
-    folder: "packages/client/src/api/",
-    within: ["packages/client/src/errors.ts"],
-  },
-  {
-    // Recipes use only the public API, and the helpers for validation and tracing.
-    folder: "packages/client/src/recipes/",
-    within: [
-      "packages/client/src/api/",
-      "packages/client/src/errors.ts",
-      "packages/client/src/healthCheck.ts",
-      "packages/client/src/iterators.ts",
-      "packages/client/src/json.ts",
-      "packages/client/src/options.ts",
-      "packages/client/src/encoding/",
-      "packages/client/src/fencing/term.ts",
-      "packages/client/src/session/deadline.ts",
-      "packages/client/src/lease/options.ts",
-      "packages/client/src/shutdownTimeouts.ts",
-      "packages/client/src/supervision/",
-      "packages/client/src/tracing.ts",
+    folder: "packages/recipes/src/",
+    within: [],
+    others: [
+      "@quorate/base",
+      "@quorate/base/options",
+      "@quorate/client-base",
+      "@quorate/client-base/internal",
+      "@quorate/protocol",
+      "croner",
+      "node:util",
     ],
-    others: ["@quorate/base", "@quorate/base/options", "@quorate/protocol", "croner", "node:util"],
   },
   {
     folder: "packages/kv/src/machine/",
@@ -157,6 +160,9 @@ const layers: readonly Layer[] = [
   },
   { folder: "packages/node/src/dashboard/browser/", within: [], others: ["preact", "preact/hooks", "uplot"] },
 ];
+
+/** The folders of the client that know nothing of the recipes. */
+const belowRecipes = /^packages\/client\/src\/(fencing|rpc|session|lease)\//;
 
 /** Resolves a relative import in the file `from`. */
 export function resolveRelative(from: string, specifier: string): string {
@@ -198,6 +204,9 @@ function packageViolation(file: RepoFile, specifier: string): string | undefined
   const allowed = packages[name] ?? [];
   if (!allowed.includes(packageOf(specifier))) return `packages/${name} must not import it`;
   if (!specifier.startsWith("@quorate/")) return;
+  if (packageOf(specifier) === "@quorate/recipes" && belowRecipes.test(file.path)) {
+    return "the recipes stand on this folder";
+  }
   if (packageOf(specifier) === "@quorate/sim" && specifier !== "@quorate/sim/internal") {
     return "it replaces globals: import @quorate/sim/internal";
   }

@@ -1,6 +1,8 @@
 /** Implements `cluster.users` and `cluster.roles`. The client generates each token and sends only its hash. */
 
 import { invalidArgument, type Random, randomHex, showValue } from "@quorate/base";
+import type { RequestOptions } from "@quorate/client-base";
+import { refusePattern, requireSeparator } from "@quorate/client-base/internal";
 import {
   type AccessListing,
   accessCommands,
@@ -14,8 +16,6 @@ import {
 } from "@quorate/protocol";
 import { hashSecret } from "@quorate/transport/client";
 import type { ClusterRoles, ClusterUsers, Permissions } from "./api/access.ts";
-import type { RequestOptions } from "./api/types.ts";
-import { refusePattern, requireSeparator } from "./encoding/keys.ts";
 import { checkOptions } from "./options.ts";
 import { query, type RequestPorts } from "./rpc/retry.ts";
 import { execute, expectResult, type Writer } from "./session/writer.ts";

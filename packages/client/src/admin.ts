@@ -9,6 +9,8 @@ import {
   showValue,
 } from "@quorate/base";
 import { integer, listOf, parseValue, satisfying } from "@quorate/base/options";
+import type { RequestOptions } from "@quorate/client-base";
+import { collect, pacedRequests } from "@quorate/client-base/internal";
 import {
   encodeProposal,
   type MembershipChange,
@@ -34,8 +36,6 @@ import type {
   TransferOptions,
   TransferResult,
 } from "./api/cluster.ts";
-import type { RequestOptions } from "./api/types.ts";
-import { collect, pacedRequests } from "./encoding/paging.ts";
 import { checkOptions } from "./options.ts";
 import type { BoundOptions } from "./rpc/context.ts";
 import { query, type RequestPorts } from "./rpc/retry.ts";

@@ -1,7 +1,7 @@
 import { guardLogger, invalidArgument, type Network, systemClock, systemRandom } from "@quorate/base";
+import type { Fence } from "@quorate/client-base";
 import { type WebSocketNetwork, websocketNetwork } from "@quorate/transport/websocket";
 import type { Cluster, ConnectEnvironmentOptions, ConnectOptions } from "./api/cluster.ts";
-import type { Fence } from "./api/types.ts";
 import { type ClientCluster, createCluster, publicClient } from "./client.ts";
 import { withClientVariables } from "./environment.ts";
 import { processHolder } from "./lease/options.ts";

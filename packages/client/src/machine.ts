@@ -20,6 +20,14 @@ import {
   withDefault,
 } from "@quorate/base/options";
 import {
+  abortOnReturn,
+  longPollMs,
+  losslessJson,
+  type Poll,
+  repeatPoll,
+  type Write,
+} from "@quorate/client-base/internal";
+import {
   type CommandResult,
   isDeepJson,
   type MachineQuery,
@@ -32,10 +40,7 @@ import type {
   QueryOptions,
   ReplicatedMachine,
 } from "./api/machine.ts";
-import { abortOnReturn, longPollMs, type Poll, repeatPoll } from "./iterators.ts";
-import { losslessJson } from "./json.ts";
 import { executeFenced, type WritePorts } from "./lease/fencedCalls.ts";
-import type { Write } from "./lease/options.ts";
 import { checkOptions } from "./options.ts";
 import { query as send } from "./rpc/retry.ts";
 import { errorOfResult } from "./session/writer.ts";

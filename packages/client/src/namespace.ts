@@ -1,10 +1,9 @@
 /** Implements `cluster.namespace` by prefixing the arguments of the client's public methods. */
 import { invalidArgument, isRecord } from "@quorate/base";
+import type { LeaseInfo, LeaseStore } from "@quorate/client-base";
+import { mapAsync, requireSeparator } from "@quorate/client-base/internal";
 import { recipeRoot } from "@quorate/protocol";
 import type { Namespace, PrefixedNamespace } from "./api/cluster.ts";
-import type { LeaseInfo, LeaseStore } from "./api/lease.ts";
-import { requireSeparator } from "./encoding/keys.ts";
-import { mapAsync } from "./iterators.ts";
 import { KeyPrefix, prefixedStore } from "./kv/prefixedStore.ts";
 import type { NamespacePorts } from "./kv/store.ts";
 import type { NamespaceData } from "./namespaceData.ts";

@@ -1,6 +1,8 @@
 /** Measures and deletes everything that a namespace has stored. */
 
 import { afterEffect, QuorateError, sleep } from "@quorate/base";
+import type { FencedOptions, RequestOptions } from "@quorate/client-base";
+import { formatKey, keyBytes } from "@quorate/client-base/internal";
 import {
   keyAfter,
   keyPrefixesOf,
@@ -12,20 +14,12 @@ import {
   recipeSeparator,
   textOfByteString,
 } from "@quorate/protocol";
+import { forReads, purgeAll, type RecipeHost } from "@quorate/recipes/internal";
 import type { Namespace, PrefixedNamespace } from "./api/cluster.ts";
-import type { FencedOptions, RequestOptions } from "./api/types.ts";
-import { formatKey, keyBytes } from "./encoding/keys.ts";
 import { deleteKeys } from "./kv/deleteKeys.ts";
 import { checkOptions } from "./options.ts";
-import type { QueueRequests } from "./recipes/queue/context.ts";
-import { purgeAll } from "./recipes/queue/queue.ts";
-import { forReads, type RecipePorts } from "./recipes/recipe.ts";
 
-interface Ports
-  extends Pick<RecipePorts, "kv" | "lease" | "write" | "clock" | "hold">,
-    Pick<Namespace, "queue"> {
-  readonly requests: QueueRequests;
-}
+type Ports = RecipeHost & Pick<Namespace, "queue">;
 
 export type NamespaceData = (prefix: string) => Pick<PrefixedNamespace, "usage" | "remove">;
 
@@ -38,10 +32,11 @@ export function namespaceData(ports: Ports): NamespaceData {
   return (prefix) => ({
     async usage(options = {}) {
       const request = { kind: "usage", prefix: keyBytes(prefix, "namespace prefix") } as const;
-      return (await ports.requests.request(request, "usage", checkOptions("namespace.usage", options))).bytes;
+      return (await ports.kv.queues.request(request, "usage", checkOptions("namespace.usage", options)))
+        .bytes;
     },
     remove: (options) =>
-      ports.write("namespace.remove", options, (request) => remove(ports, prefix, request)),
+      ports.kv.write("namespace.remove", options, (request) => remove(ports, prefix, request)),
   });
 }
 
@@ -75,7 +70,7 @@ async function remove(ports: Ports, prefix: string, request: FencedOptions): Pro
 }
 
 async function* queuePages(
-  { requests }: Ports,
+  { kv }: Ports,
   namespace: string,
   options: RequestOptions,
 ): AsyncGenerator<readonly QueueReport[]> {
@@ -83,7 +78,7 @@ async function* queuePages(
   if (prefix.length > maxQueueNameBytes || prefix.includes(recipeSeparator)) return;
   for (let from = "", more = true; more; ) {
     const request = { kind: "listQueues", prefix, from, limit: queuesPerPage } as const;
-    const page = await requests.request(request, "queues", options);
+    const page = await kv.queues.request(request, "queues", options);
     yield page.queues;
     from = keyAfter(page.queues.at(-1)?.name ?? "");
     more = page.more;

@@ -2,8 +2,8 @@
 
 import { invalidArgument, QuorateError } from "@quorate/base";
 import { type Command, type CommandResult, textOfByteString } from "@quorate/protocol";
+import type { QueueRequests } from "@quorate/recipes/internal";
 import { executeFenced, type WritePorts } from "./lease/fencedCalls.ts";
-import type { QueueRequests } from "./recipes/queue/context.ts";
 import { type CallContext, callOptions } from "./rpc/context.ts";
 import { query, unexpectedResponse } from "./rpc/retry.ts";
 import type { SessionWriter } from "./session/sessionWriter.ts";

@@ -1,6 +1,7 @@
 /** The calls that the public API lacks, for protocol adapters such as the etcd API and for the command line. */
 
 import { invalidArgument, showValue } from "@quorate/base";
+import { collect, keyBytes, prefixBytes } from "@quorate/client-base/internal";
 import {
   type Command,
   type CommandResult,
@@ -13,8 +14,6 @@ import {
   type ResponseTo,
   textOfByteString,
 } from "@quorate/protocol";
-import { keyBytes, prefixBytes } from "./encoding/keys.ts";
-import { collect } from "./encoding/paging.ts";
 import { query, type RequestPorts } from "./rpc/retry.ts";
 import type { Router } from "./rpc/router.ts";
 import { errorOfResult, execute, type Writer } from "./session/writer.ts";

@@ -4,9 +4,9 @@
  */
 
 import { emitWarning, errorText, invalidArgument, QuorateError, whenAborted, within } from "@quorate/base";
+import type { RequestOptions } from "@quorate/client-base";
+import type { StopOptions } from "@quorate/recipes";
 import type { Cluster } from "./api/cluster.ts";
-import type { StopOptions } from "./api/recipes.ts";
-import type { RequestOptions } from "./api/types.ts";
 import { checkOptions } from "./options.ts";
 
 /** A cluster that starts on first use. See `shared()`. */

@@ -4,16 +4,15 @@
  */
 
 import type { Cancel } from "@quorate/base";
-import type { StopOptions } from "./api/recipes.ts";
+import type { StopOptions } from "@quorate/recipes";
+import type { CloseHooks, Supervisor } from "@quorate/recipes/internal";
 import type { Watches } from "./kv/watch.ts";
 import type { WorkTracker } from "./lease/workTracker.ts";
 import { checkOptions } from "./options.ts";
-import type { CloseHooks } from "./recipes/recipe.ts";
 import type { CallTracker } from "./rpc/context.ts";
 import type { Router } from "./rpc/router.ts";
 import type { SessionWriter } from "./session/sessionWriter.ts";
 import type { Writer } from "./session/writer.ts";
-import type { Supervisor } from "./supervision/supervisor.ts";
 
 /** The parts of a client that a shutdown stops. */
 export interface ShutdownParts {

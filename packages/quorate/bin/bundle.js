@@ -6,6 +6,7 @@ const parts = [
   "base/dist/pure",
   "cli/dist",
   "client/dist",
+  "client-base/dist",
   "etcd/dist",
   "protocol/dist",
   "kv/dist",
@@ -14,6 +15,7 @@ const parts = [
   "quorate/dist",
   "raft/dist",
   "raft/dist/core",
+  "recipes/dist",
   "storage/dist",
   "transport/dist",
 ];

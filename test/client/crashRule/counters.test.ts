@@ -1,7 +1,7 @@
 import { attemptsIn, noAttempts, type StoredRun } from "@quorate/protocol";
 import { describe, expect, it } from "vitest";
-import { checkCounters, checkedStep } from "../../../packages/client/src/recipes/schedule/counters.ts";
-import { ended, started } from "../../../packages/client/src/supervision/attemptRecord.ts";
+import { checkCounters, checkedStep } from "../../../packages/recipes/src/schedule/counters.ts";
+import { ended, started } from "../../../packages/recipes/src/supervision/attemptRecord.ts";
 
 describe("the record of attempts", () => {
   it.each([{ crashes: -1 }, { failures: 0.5 }, { crashedTerm: 7 }])(

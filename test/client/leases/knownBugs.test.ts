@@ -5,11 +5,7 @@ import { createMachineHost } from "@quorate/kv";
 import { getLease } from "@quorate/kv/machine";
 import { encodeProposal, type RequestBody, type SessionLease } from "@quorate/protocol";
 import { describe, expect, it } from "vitest";
-import {
-  HeldLease,
-  type HeldLeaseParams,
-  type LeaseOperations,
-} from "../../../packages/client/src/lease/lease.ts";
+import { HeldLease, type HeldLeaseParams } from "../../../packages/client/src/lease/lease.ts";
 import type { KeepAliveResult } from "../../../packages/kv/src/server/tasks/sessionTracker.ts";
 import { virtualClock } from "../../harness/virtualClock.ts";
 import { FakeRaftNode } from "../../kv/harness/fakeRaftNode.ts";
@@ -140,17 +136,6 @@ describe("a waiter", () => {
   });
 });
 
-const operations: LeaseOperations = {
-  renew: () => Promise.resolve(),
-  release: () => Promise.resolve(),
-  giveUp: () => {},
-  releaseLost: () => {},
-  proclaim: () => Promise.resolve(),
-  checkpoint: () => Promise.resolve(),
-  lastCheckpoint: () => Promise.resolve(undefined),
-  deleteCheckpoint: () => Promise.resolve(undefined),
-  handleOf: (lease) => lease,
-};
 const named: SessionLease = { sequence: 1, term: 1, claimed: true, ending: "none", handover: false };
 
 /** Returns the clock of a blocked process: time advances, but timers never fire. */
@@ -164,7 +149,8 @@ function heldOn(clock: Clock): HeldLease {
     leave: () => {},
     takeFollowers: () => [],
   } as unknown as HeldLeaseParams["session"];
-  return new HeldLease(clock, operations, {
+  return new HeldLease(clock, {
+    giveUp: () => {},
     names: ["x"],
     term: 1,
     sequence: 1,
@@ -199,7 +185,7 @@ describe("the deadline of a holder", () => {
     const sentMs = clock.bootMs();
     for (const lease of [late, released]) lease.renewed(sentMs, named);
     clock.stall(1_000);
-    void released.release();
+    released.markReleased();
     released.renewed(sentMs + 1_000, named);
     expect(() => released.check()).toThrow(/released/);
     clock.stall(allowanceMs);

@@ -5,7 +5,7 @@ import type { Cluster, Namespace } from "@quorate/client";
 import { createCluster } from "@quorate/client/internal";
 import { join } from "@quorate/node";
 import { expect, it } from "vitest";
-import { retrying } from "../../../packages/client/src/recipes/recipe.ts";
+import { retrying } from "../../../packages/recipes/src/recipe.ts";
 
 const missing = undefined as never;
 const work = (): number => 1;

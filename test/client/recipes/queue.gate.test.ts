@@ -257,7 +257,7 @@ scenario("passes over clients that stall or have stopped waiting", async (cluste
 scenario("rejects invalid input and changes nothing", async (cluster, world) => {
   const queue = cluster.queue("q");
   expect(() => cluster.queue("a#b")).toThrow('must not contain "#"');
-  expect(() => cluster.queue("q", { maxAttempts: 0 })).toThrow("maxAttempts is 0");
+  expect(() => cluster.queue("q", { maxAttempts: 0 })).toThrow("maxAttempts must be");
   await failsWith(queue.send("x".repeat(262_145)), "TOO_LARGE");
   await failsWith(queue.send(1, { deduplicationId: "" }), "INVALID_ARGUMENT");
   await failsWith(queue.receive({ visibilityTimeoutMs: 1 }), "INVALID_ARGUMENT");

@@ -4,11 +4,7 @@
  */
 
 import type { Clock } from "@quorate/base";
-import type {
-  HeldLease,
-  HeldLeaseParams,
-  LeaseOperations,
-} from "../../../packages/client/src/lease/lease.ts";
+import type { HeldLease, HeldLeaseParams } from "../../../packages/client/src/lease/lease.ts";
 import { name } from "./stores.ts";
 import type { Subject } from "./subject.ts";
 
@@ -20,17 +16,6 @@ export interface HolderOptions {
   readonly rate: number;
 }
 
-const operations: LeaseOperations = {
-  renew: () => Promise.resolve(),
-  release: () => Promise.resolve(),
-  giveUp: () => {},
-  releaseLost: () => {},
-  proclaim: () => Promise.resolve(),
-  checkpoint: () => Promise.resolve(),
-  lastCheckpoint: () => Promise.resolve(undefined),
-  deleteCheckpoint: () => Promise.resolve(undefined),
-  handleOf: (lease) => lease,
-};
 const session = {
   options: { clusterId: "c" },
   leave: () => {},
@@ -54,7 +39,7 @@ export class Holder {
     this.#allowanceMs = subject.deadline.allowanceMs(options.ttlMs, {});
     this.allowedTicks = Math.ceil(this.#allowanceMs / (options.tickMs * options.rate));
     const { lease, clock } = this.#held(0);
-    void lease.release();
+    lease.markReleased();
     this.passesAfterRelease = this.#deadlineMs(lease, clock) !== undefined;
   }
 
@@ -94,7 +79,8 @@ export class Holder {
   #held(base: number): { lease: HeldLease; clock: SetClock } {
     const clock = setClock(this.#localMs(Math.max(0, base)));
     const params = { names: [name], term: 1, sequence: 1, session, progressMs: undefined, isManual: false };
-    const lease = new this.#subject.lease.HeldLease(clock, operations, {
+    const lease = new this.#subject.lease.HeldLease(clock, {
+      giveUp: () => {},
       ...params,
       allowanceMs: this.#allowanceMs,
       mode: "exclusive",

@@ -96,7 +96,7 @@ const patch: readonly Edit[] = [
     '  return refusal ?? { kind: "put"',
     "if (command.announce && !refusal) state.banner = key; $&",
   ],
-  ["client/src/api/kv.ts", /interface PutOptions[^{]*{/, "$& readonly announce?: boolean;"],
+  ["client-base/src/api/kv.ts", /interface PutOptions[^{]*{/, "$& readonly announce?: boolean;"],
   ["client/src/options.ts", "const expiring = {", "$& announce: boolean,"],
   ["client/src/kv/store.ts", "...ttlOf(options),", "$& ...(options.announce && { announce: true }),"],
 

@@ -95,7 +95,7 @@ export const leaseRaces: readonly Mutant[] = [
     ...common,
     id: "full-ttl-used",
     name: "a holder uses the full TTL, without drift and margin",
-    file: "packages/client/src/session/deadline.ts",
+    file: "packages/client-base/src/deadline.ts",
     find: "ttlMs * (1 - clockDrift) - marginOfTtlMs",
     replace: "ttlMs",
     explorer: { within: 0, finds: earlyExpiry },

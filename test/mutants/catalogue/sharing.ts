@@ -8,7 +8,7 @@ const locks = {
   search,
 };
 const shards = {
-  file: "packages/client/src/recipes/shards/worker.ts",
+  file: "packages/recipes/src/shards/worker.ts",
   killedBy: "test/client/recipes/shards.gate.test.ts",
   search,
 };

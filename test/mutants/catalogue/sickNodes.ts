@@ -34,7 +34,7 @@ export const sickNodes: readonly Mutant[] = [
     ...common,
     id: "no-start-limit",
     name: "a holder waits without a limit for a call that comes before its work",
-    file: "packages/client/src/supervision/startLimit.ts",
+    file: "packages/recipes/src/supervision/startLimit.ts",
     find: "scope.onEnd(clock.after(startLimitMs, () => scope.abort()));",
     replace: "",
     killedBy: "test/client/startLimit.test.ts",

@@ -1,4 +1,4 @@
-import type { RequestOptions } from "./types.ts";
+import type { RequestOptions } from "@quorate/client-base";
 
 /**
  * The prefixes that a role may read or write. A prefix applies to keys, lease names and recipe names. The empty prefix

@@ -1,36 +1,45 @@
 import type { Logger, Notice, Standing } from "@quorate/base";
-import type { MembershipChange, StoreLimits } from "@quorate/protocol";
-import type { CredentialOptions, TokenOptions } from "@quorate/transport";
-import type { ClusterRoles, ClusterUsers } from "./access.ts";
-import type { Barrier, DoubleBarrier, DoubleBarrierOptions } from "./barrier.ts";
-import type { Group } from "./group.ts";
-import type { KeyValueStore } from "./kv.ts";
-import type { Lease, LeaseStore } from "./lease.ts";
-import type { MachineDefinition, ReplicatedMachine } from "./machine.ts";
-import type { ClusterHealth, ClusterMetrics } from "./metrics.ts";
-import type { Queue, QueueOptions } from "./queue.ts";
 import type {
+  ClusterHealth,
+  ClusterMetrics,
+  FencedOptions,
+  Json,
+  KeyValueStore,
+  Lease,
+  LeaseStore,
+  RequestOptions,
+  Value,
+} from "@quorate/client-base";
+import type { MembershipChange, StoreLimits } from "@quorate/protocol";
+import type {
+  Barrier,
+  DoubleBarrier,
+  DoubleBarrierOptions,
   Election,
   ElectionOptions,
+  Group,
   Lock,
   OnceOptions,
   OnceResult,
   OnceValue,
+  Queue,
+  QueueOptions,
   ReadWriteLock,
-  Semaphore,
-  SemaphoreOptions,
-  StopOptions,
-} from "./recipes.ts";
-import type {
   Schedule,
   ScheduleControl,
   ScheduleInfo,
   ScheduleJob,
   ScheduleListOptions,
   ScheduleOptions,
-} from "./schedule.ts";
-import type { Shards, ShardsOptions } from "./shards.ts";
-import type { FencedOptions, Json, RequestOptions, Value } from "./types.ts";
+  Semaphore,
+  SemaphoreOptions,
+  Shards,
+  ShardsOptions,
+  StopOptions,
+} from "@quorate/recipes";
+import type { CredentialOptions, TokenOptions } from "@quorate/transport";
+import type { ClusterRoles, ClusterUsers } from "./access.ts";
+import type { MachineDefinition, ReplicatedMachine } from "./machine.ts";
 
 export interface NodeReport {
   /** Null for a configured endpoint that does not respond, and that belongs to no known member. */

@@ -1,5 +1,5 @@
+import type { FencedOptions, RequestOptions } from "@quorate/client-base";
 import type { Consistency } from "@quorate/protocol";
-import type { FencedOptions, RequestOptions } from "./types.ts";
 
 /** Functions that read a machine's state. Each takes the state and at most one further argument. */
 export type MachineQueries<State> = Readonly<Record<string, (state: State, argument: never) => unknown>>;

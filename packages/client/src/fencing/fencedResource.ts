@@ -23,7 +23,8 @@ import {
   withDefault,
   withMethods,
 } from "@quorate/base/options";
-import { requireResource, requireTerm, StaleTermError } from "./term.ts";
+import { StaleTermError } from "@quorate/client-base";
+import { requireResource, requireTerm } from "./term.ts";
 
 /** Durable storage for the highest term. Only one process may use the storage. */
 export interface TermStore {

@@ -1,6 +1,7 @@
 /** Framework-independent helpers for sending and checking a lease term over HTTP. */
 import { invalidArgument, isRecord, showValue } from "@quorate/base";
-import { InvalidTermError, requireTerm, StaleTermError } from "./term.ts";
+import { StaleTermError } from "@quorate/client-base";
+import { InvalidTermError, requireTerm } from "./term.ts";
 
 /** The name of the header. It is lowercase, because Node.js converts the names of request headers to lowercase. */
 const termHeader = "quorate-term";

@@ -3,6 +3,7 @@
  * the client or need a cluster connection.
  */
 
+export { StaleTermError } from "@quorate/client-base";
 export {
   FencedResource,
   type FencedResourceOptions,
@@ -11,4 +12,3 @@ export {
 } from "./fencedResource.ts";
 export { type TermRefusal, termFrom, termHeaders, termRefusal } from "./http.ts";
 export type { FencedOperation } from "./term.ts";
-export { StaleTermError } from "./term.ts";

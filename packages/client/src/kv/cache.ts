@@ -17,21 +17,32 @@ import {
   showValue,
   Wakeup,
 } from "@quorate/base";
+import type {
+  CacheChange,
+  CacheOptions,
+  Key,
+  KeyValue,
+  KeyValueCache,
+  KeyValueStore,
+  RequestOptions,
+} from "@quorate/client-base";
+import {
+  copyKey,
+  deepFreeze,
+  formatKey,
+  keyBytes,
+  prefixBytes,
+  refusingConversion,
+  refusingPairs,
+} from "@quorate/client-base/internal";
 import { type ByteString, byteStringOf, textOfByteString } from "@quorate/protocol";
-import type { CacheChange, CacheOptions, KeyValueCache } from "../api/cache.ts";
-import type { KeyValueStore } from "../api/kv.ts";
-import type { Key, KeyValue, RequestOptions } from "../api/types.ts";
-import { refusingConversion, refusingPairs } from "../encoding/habits.ts";
-import { copyKey, formatKey, keyBytes, prefixBytes } from "../encoding/keys.ts";
-import { deepFreeze } from "../json.ts";
+import type { SupervisedTask, Supervisor, TaskOptions } from "@quorate/recipes/internal";
+import { asPartOf, enclosingWorks } from "../enclosingWork.ts";
 import { checkOptions } from "../options.ts";
 import { type RequestPorts, runCall } from "../rpc/retry.ts";
-import { asPartOf, enclosingWorks } from "../supervision/enclosingWork.ts";
-import type { Supervisor } from "../supervision/supervisor.ts";
-import type { SupervisedTask, TaskOptions } from "../supervision/task.ts";
 import { CacheListener } from "./cacheListener.ts";
 
-type CachePorts = RequestPorts & { readonly kv: KeyValueStore; readonly supervisor: Supervisor };
+type CachePorts = RequestPorts & { readonly kv: KeyValueStore; readonly startTask: Supervisor["start"] };
 /** Maps each changed key to its new entry, or to undefined if the key was deleted. */
 type Updates<T> = Map<ByteString, KeyValue<T> | undefined>;
 
@@ -75,8 +86,8 @@ export class Cache<T> implements KeyValueCache<T> {
     const name = textOfByteString(this.#prefixBytes);
     const task = { recipe: "cache", name, onError, signal: this.#end.signal, isPassive: true };
     // The first load is a task too, because it can wait through an outage.
-    this.#loaded = ports.supervisor
-      .start({ ...task, isAwaited: true }, () => this.#load())
+    this.#loaded = ports
+      .startTask({ ...task, isAwaited: true }, () => this.#load())
       .done.finally(onAbort(signal, abort));
     this.closed = this.#loaded
       .then(() => this.#supervise(task))
@@ -204,7 +215,7 @@ export class Cache<T> implements KeyValueCache<T> {
 
   /** A cache that has failed stays a problem of the client until it is closed. */
   #supervise(options: TaskOptions<never>): Promise<void> {
-    const { task, done } = this.#ports.supervisor.start<never>(options, (started) => this.#follow(started));
+    const { task, done } = this.#ports.startTask<never>(options, (started) => this.#follow(started));
     this.#task = task;
     return done.then(() => this.#finish(new QuorateError("CLOSED", "The client was closed.")));
   }

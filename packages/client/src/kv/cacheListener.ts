@@ -3,9 +3,9 @@
  * old change after a newer one. The changes that wait are merged by key, so their size is bounded by the cache's.
  */
 import { isThenable, QuorateError } from "@quorate/base";
+import type { CacheChange } from "@quorate/client-base";
 import type { ByteString } from "@quorate/protocol";
-import type { CacheChange } from "../api/cache.ts";
-import type { SupervisedTask } from "../supervision/task.ts";
+import type { SupervisedTask } from "@quorate/recipes/internal";
 
 /** A listener is reported once changes have waited this long for it. */
 const reportAfterMs = 10_000;

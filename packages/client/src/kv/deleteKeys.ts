@@ -1,7 +1,6 @@
 import { afterEffect, errorCode } from "@quorate/base";
+import type { FencedOptions, KeySet, KeyValueStore } from "@quorate/client-base";
 import { keyWeight, maxKeyBytes, maxRangeDeletes } from "@quorate/protocol";
-import type { KeyValueStore } from "../api/kv.ts";
-import type { FencedOptions, KeySet } from "../api/types.ts";
 
 /** One transaction can delete this many keys of any length. */
 const limit = Math.floor(maxRangeDeletes / keyWeight("k".repeat(maxKeyBytes)));

@@ -1,5 +1,28 @@
 /** Implements the reads of `cluster.kv`. */
 import { type Clock, errorCode, invalidArgument, yieldTurn } from "@quorate/base";
+import type {
+  Key,
+  KeyValue,
+  ListOptions,
+  Page,
+  PagesOptions,
+  ReadOptions,
+  RequestOptions,
+} from "@quorate/client-base";
+import {
+  cursorAfter,
+  type Items,
+  keyBytes,
+  keyValueOf,
+  ListSize,
+  noValue,
+  pacedRequests,
+  rangeAfter,
+  rangeFrom,
+  refusingConversion,
+  refusingPairs,
+  selectionOf,
+} from "@quorate/client-base/internal";
 import {
   byteStringOf,
   type Consistency,
@@ -10,13 +33,6 @@ import {
   type RequestOf,
   type StoredKeyValue,
 } from "@quorate/protocol";
-import type { ListOptions, Page, PagesOptions, ReadOptions } from "../api/kv.ts";
-import type { Key, KeyValue, RequestOptions } from "../api/types.ts";
-import { refusingConversion, refusingPairs } from "../encoding/habits.ts";
-import { keyBytes } from "../encoding/keys.ts";
-import { cursorAfter, rangeAfter, rangeFrom, selectionOf } from "../encoding/lists.ts";
-import { type Items, ListSize, pacedRequests } from "../encoding/paging.ts";
-import { keyValueOf, noValue } from "../encoding/values.ts";
 import { checkOptions } from "../options.ts";
 import { type CallPolicy, type RequestPorts, query as send } from "../rpc/retry.ts";
 

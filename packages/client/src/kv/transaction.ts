@@ -11,6 +11,33 @@ import {
   unreachable,
 } from "@quorate/base";
 import { parseOptions, parseValue } from "@quorate/base/options";
+import type {
+  Fence,
+  Key,
+  KeySet,
+  KeyValueStore,
+  PutOptions,
+  Txn,
+  TxnCompare,
+  TxnHolds,
+  TxnList,
+  TxnNestedResult,
+  TxnOp,
+  TxnOpResult,
+  TxnPut,
+  TxnSequentialPut,
+  TxnTouch,
+  Value,
+} from "@quorate/client-base";
+import {
+  encodeValue,
+  fence as fenceOption,
+  keyBytes,
+  keyValueOf,
+  rangeOf,
+  refusingPairs,
+  selectionOf,
+} from "@quorate/client-base/internal";
 import {
   type Compare,
   type CompareOperator,
@@ -31,27 +58,8 @@ import {
   textOfByteString,
   transactionProblem,
 } from "@quorate/protocol";
-import type {
-  KeyValueStore,
-  PutOptions,
-  Txn,
-  TxnCompare,
-  TxnHolds,
-  TxnList,
-  TxnNestedResult,
-  TxnOp,
-  TxnOpResult,
-  TxnPut,
-  TxnSequentialPut,
-  TxnTouch,
-} from "../api/kv.ts";
-import type { Fence, Key, KeySet, Value } from "../api/types.ts";
-import { refusingPairs } from "../encoding/habits.ts";
-import { keyBytes, rangeOf } from "../encoding/keys.ts";
-import { selectionOf } from "../encoding/lists.ts";
-import { encodeValue, keyValueOf } from "../encoding/values.ts";
 import { leaseRefOf } from "../lease/fencedCalls.ts";
-import { fence as fenceOption, operationOptions } from "../options.ts";
+import { operationOptions } from "../options.ts";
 
 /** Makes `txn()` without arguments throw. In `txn().if(…)`, as with etcd's clients, a rejection would be unhandled. */
 export function refusingChains(txn: KeyValueStore["txn"]): KeyValueStore["txn"] {

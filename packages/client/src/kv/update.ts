@@ -11,11 +11,24 @@ import {
   sleep,
   within,
 } from "@quorate/base";
-import type { KeyValueStore, PutOptions, UnconditionalPutOptions, Updated, Updater } from "../api/kv.ts";
-import type { Key, KeyValue, Value } from "../api/types.ts";
-import { copyKey, formatKey, keyBytes } from "../encoding/keys.ts";
-import { decodeValue, FormattedValue } from "../encoding/values.ts";
-import { ConflictError } from "../errors.ts";
+import type {
+  Key,
+  KeyValue,
+  KeyValueStore,
+  PutOptions,
+  UnconditionalPutOptions,
+  Updated,
+  Updater,
+  Value,
+} from "@quorate/client-base";
+import {
+  ConflictError,
+  copyKey,
+  decodeValue,
+  FormattedValue,
+  formatKey,
+  keyBytes,
+} from "@quorate/client-base/internal";
 import { type RequestPorts, runCall } from "../rpc/retry.ts";
 
 const backoff = { firstMs: 2, capMs: 200 };

@@ -19,6 +19,17 @@ import {
   sleep,
   Wakeup,
 } from "@quorate/base";
+import type { ChangeEvent, KeySet, Watch, WatchEvent, WatchOptions } from "@quorate/client-base";
+import {
+  CompactedError,
+  clusterChanged,
+  exposeStall,
+  keyValueOf,
+  OverflowError,
+  rangeOf,
+  refusingEventNames,
+  stallOf,
+} from "@quorate/client-base/internal";
 import {
   bytesOf,
   changeBytes,
@@ -30,18 +41,11 @@ import {
   type WatchFilter,
   watchWindowBytes,
 } from "@quorate/protocol";
-import type { KeySet } from "../api/types.ts";
-import type { ChangeEvent, Watch, WatchEvent, WatchOptions } from "../api/watch.ts";
-import { refusingEventNames } from "../encoding/habits.ts";
-import { rangeOf } from "../encoding/keys.ts";
-import { keyValueOf } from "../encoding/values.ts";
-import { CompactedError, clusterChanged, OverflowError } from "../errors.ts";
 import { checkOptions } from "../options.ts";
 import type { Connection } from "../rpc/connection.ts";
 import { CallContext } from "../rpc/context.ts";
 import { errorOf } from "../rpc/retry.ts";
 import type { Router } from "../rpc/router.ts";
-import { exposeStall, stallOf } from "../supervision/stalls.ts";
 import { StallMonitor } from "./stallMonitor.ts";
 
 export interface WatchPorts {

@@ -1,12 +1,11 @@
 import { InFlightMap } from "@quorate/base";
-import type { LeaseMetrics } from "../api/metrics.ts";
-import type { LossReason } from "../errors.ts";
+import type { ClusterMetrics, LossReason } from "@quorate/client-base";
 import type { HeldLease } from "./lease.ts";
 
 export class LeaseCounts {
-  acquired = 0;
+  #acquired = 0;
   /** How many times a lease entered jeopardy. */
-  jeopardies = 0;
+  #jeopardies = 0;
   readonly #nowMs: () => number;
   readonly #held: InFlightMap<number, readonly [lease: HeldLease, sinceMs: number]> = new InFlightMap();
   readonly #ended: Map<LossReason, number> = new Map();
@@ -16,11 +15,10 @@ export class LeaseCounts {
   }
 
   track(lease: HeldLease): void {
-    this.acquired += 1;
-    const id = this.acquired;
+    const id = ++this.#acquired;
     this.#held.set(id, [lease, this.#nowMs()]);
     lease.onJeopardy(() => {
-      this.jeopardies += 1;
+      this.#jeopardies += 1;
     });
     lease.onEnd((reason) => {
       this.#held.delete(id);
@@ -28,15 +26,10 @@ export class LeaseCounts {
     });
   }
 
-  /** The number of lost or released leases, by reason. */
-  get ended(): Readonly<Partial<Record<LossReason, number>>> {
-    return Object.fromEntries(this.#ended);
-  }
-
-  /** Returns the leases that have been held longest. */
-  held(limit: number): readonly LeaseMetrics[] {
+  /** Lists only the leases that have been held longest. */
+  read(limit: number): ClusterMetrics["leases"] {
     const nowMs = this.#nowMs();
-    return [...this.#held.values()].slice(0, limit).map(([lease, sinceMs]) => ({
+    const held = [...this.#held.values()].slice(0, limit).map(([lease, sinceMs]) => ({
       name: lease.name,
       term: lease.term,
       status: lease.status,
@@ -44,5 +37,11 @@ export class LeaseCounts {
       heldMs: nowMs - sinceMs,
       sinceProgressMs: lease.sinceProgressMs ?? null,
     }));
+    return {
+      held,
+      acquired: this.#acquired,
+      jeopardies: this.#jeopardies,
+      ended: Object.fromEntries(this.#ended),
+    };
   }
 }

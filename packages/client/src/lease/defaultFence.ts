@@ -1,10 +1,9 @@
 /** Chooses the fence of a write that has no `fence` option. */
 
-import type { Fence, FencedOptions } from "../api/types.ts";
-import { StaleTermError } from "../fencing/term.ts";
+import type { Fence, FencedOptions } from "@quorate/client-base";
+import { StaleTermError, type Write } from "@quorate/client-base/internal";
+import { type EnclosingWork, enclosingWorks, notHeld } from "../enclosingWork.ts";
 import { checkOptions } from "../options.ts";
-import { type EnclosingWork, enclosingWorks, notHeld } from "../supervision/enclosingWork.ts";
-import type { Write } from "./options.ts";
 
 const advice =
   "This write has no fence option, so the lease of the work that started it is its fence. Stop the work. " +

@@ -12,14 +12,13 @@ import {
   QuorateError,
   showValue,
 } from "@quorate/base";
+import type { Fence, FencedOptions } from "@quorate/client-base";
+import { LeaseLostError, StaleTermError } from "@quorate/client-base/internal";
 import { type ByteString, type Command, type LeaseRef, maxRequestTimeoutMs } from "@quorate/protocol";
-import type { Fence, FencedOptions } from "../api/types.ts";
-import { LeaseLostError } from "../errors.ts";
-import { StaleTermError } from "../fencing/term.ts";
+import { noteRefused } from "../enclosingWork.ts";
 import type { BoundOptions, CallContext } from "../rpc/context.ts";
 import { type RequestPorts, runCall } from "../rpc/retry.ts";
 import type { Executed, Writer } from "../session/writer.ts";
-import { noteRefused } from "../supervision/enclosingWork.ts";
 import type { HeldLease } from "./lease.ts";
 import { leaseName } from "./options.ts";
 

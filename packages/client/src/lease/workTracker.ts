@@ -4,11 +4,10 @@
  */
 
 import { type Clock, Wakeup, withTimeout } from "@quorate/base";
-import type { Lease } from "../api/lease.ts";
-import type { OverdueWork } from "../api/metrics.ts";
-import { settleTimeoutMs } from "../shutdownTimeouts.ts";
-import { EnclosingWork, enclosingWorks } from "../supervision/enclosingWork.ts";
-import { type HeldLease, heldLeaseOf } from "./lease.ts";
+import type { OverdueWork } from "@quorate/client-base";
+import { settleTimeoutMs } from "@quorate/client-base/internal";
+import { EnclosingWork, enclosingWorks } from "../enclosingWork.ts";
+import type { HeldLease } from "./lease.ts";
 
 export class WorkTracker {
   readonly #idle: Wakeup = new Wakeup();
@@ -17,17 +16,17 @@ export class WorkTracker {
    * Maps the lease of each running work function to the time when the lease was lost. The time is undefined if no loss
    * has been detected.
    */
-  readonly #running: Map<Lease, number | undefined> = new Map();
+  readonly #running: Map<HeldLease, number | undefined> = new Map();
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
   /** Starts tracking work. Call the returned function when the work has settled. */
-  track(lease: Lease): () => void {
+  track(lease: HeldLease): () => void {
     this.#running.set(lease, undefined);
     // Use `onEnd`, because a listener on `signal` would make every release create an error and dispatch an event.
-    heldLeaseOf(lease).onEnd(() => {
+    lease.onEnd(() => {
       if (this.#running.has(lease)) this.#running.set(lease, this.#clock.bootMs());
     });
     return () => {
@@ -36,30 +35,17 @@ export class WorkTracker {
     };
   }
 
-  withSignal(lease: Lease, signal: AbortSignal): Lease {
-    heldLeaseOf(lease).stopSignal = signal;
-    return lease;
-  }
-
-  beforeRelease(lease: Lease, wait: () => Promise<void>): void {
-    heldLeaseOf(lease).beforeRelease = wait;
-  }
-
-  enclose(lease: Lease, isCall: boolean): EnclosingWork {
-    return new EnclosingWork(this, heldLeaseOf(lease), isCall);
+  enclose(lease: HeldLease, isCall: boolean): EnclosingWork {
+    return new EnclosingWork(this, lease, isCall);
   }
 
   enclosing(): readonly EnclosingWork[] {
     return enclosingWorks().filter(({ client }) => client === this);
   }
 
-  /** True if running work has started the current code, and `isOwn` accepts the name of its lease. */
-  isInside(isOwn: (name: string) => boolean = () => true): boolean {
-    return this.enclosing().some(({ isRunning, lease }) => isRunning && isOwn(lease.name));
-  }
-
-  abandon(lease: Lease): void {
-    heldLeaseOf(lease).abandon();
+  /** True if running work has started the current code. */
+  isInside(): boolean {
+    return this.enclosing().some(({ isRunning }) => isRunning);
   }
 
   /**
@@ -67,14 +53,14 @@ export class WorkTracker {
    * undefined if there is nothing to wait for.
    */
   stop(): Promise<unknown> | undefined {
-    const held = [...this.#running.keys()].map(currentOf).filter(({ isOver }) => !isOver);
+    const held = [...this.#running.keys()].map(({ current }) => current).filter(({ isOver }) => !isOver);
     for (const lease of held) lease.ended("released");
     return held.length === 0 ? undefined : withTimeout(this.#clock, settleTimeoutMs, this.#idle.wait());
   }
 
   /** Lets the sessions of running work expire, because closing them would start the next holder at once. */
   giveUpSessions(): void {
-    for (const lease of [...this.#running.keys()].map(currentOf)) {
+    for (const lease of [...this.#running.keys()].map(({ current }) => current)) {
       const { session } = lease.params;
       const isKept = !lease.isOver || lease.loss?.reason === "closed";
       if (isKept && !session.hasEnded && !session.hasInfiniteTtl) session.giveUp();
@@ -92,8 +78,4 @@ export class WorkTracker {
       .filter(([lease]) => lease.remainingMs() === 0 && lease.status !== "released")
       .map(([{ name, term }, lostMs]) => ({ name, term, overdueMs: nowMs - (lostMs ?? nowMs) }));
   }
-}
-
-function currentOf(lease: Lease): HeldLease {
-  return heldLeaseOf(lease).current;
 }

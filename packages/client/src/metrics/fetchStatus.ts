@@ -1,8 +1,8 @@
 /** Asks every node for its status. */
 
 import { QuorateError, within } from "@quorate/base";
+import type { RequestOptions } from "@quorate/client-base";
 import type { ClusterStatus } from "../api/cluster.ts";
-import type { RequestOptions } from "../api/types.ts";
 import { type CallContext, type CallTracker, callOptions } from "../rpc/context.ts";
 import type { Router } from "../rpc/router.ts";
 import { clusterStatus, type StatusReply } from "./health.ts";

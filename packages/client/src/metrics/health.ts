@@ -1,9 +1,9 @@
 /** Builds the results of `cluster.status()` and `cluster.health()` from the responses of the nodes. */
 
 import { type Notice, notice, type ProblemCode } from "@quorate/base";
+import type { ClusterHealth, ClusterMetrics, RecipeProblem, SessionMetrics } from "@quorate/client-base";
 import type { ReportedMember, ReportedStatus } from "@quorate/protocol";
 import type { ClusterStatus, MemberList, NodeReport } from "../api/cluster.ts";
-import type { ClusterHealth, ClusterMetrics, RecipeProblem, SessionMetrics } from "../api/metrics.ts";
 
 export interface HealthSources {
   readonly status: ClusterStatus;

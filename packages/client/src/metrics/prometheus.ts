@@ -2,9 +2,9 @@
 
 import type { Latencies } from "@quorate/base";
 import { invalidArgument, isRecord, showValue } from "@quorate/base";
+import type { ClusterMetrics } from "@quorate/client-base";
 import type { RequestMetrics } from "@quorate/protocol";
 import { requestKinds } from "@quorate/protocol";
-import type { ClusterMetrics, LeaseMetrics } from "../api/metrics.ts";
 
 /** Returns the metrics in Prometheus text format 0.0.4, for your service's metrics endpoint. */
 export function prometheusText(metrics: ClusterMetrics): string {
@@ -24,74 +24,32 @@ const brieflyUsed = ["read_lock", "write_lock", "semaphore", "barrier", "double_
 
 export function metricsOf(metrics: ClusterMetrics): readonly Metric[] {
   const { requests, failures, connections, leaderEndpoint, sessions, leases, overdueWork } = metrics;
-  const each = (value: (one: RequestMetrics) => number): readonly Sample[] =>
-    requestKinds.map((kind) => ({ labels: { kind }, value: value(requests[kind]) }));
+  const perKind = (count: Exclude<keyof RequestMetrics, "latency">): readonly Sample[] =>
+    requestKinds.map((kind) => ({ labels: { kind }, value: requests[kind][count] }));
+  const leastMs = sessions.open.reduce((least, { remainingMs }) => Math.min(least, remainingMs), Infinity);
+  const leastSeconds = sessions.open.length === 0 ? [] : leastMs / 1_000;
   return [
-    metric(
-      "requests_completed_total",
-      "counter",
-      "Requests completed",
-      each((one) => one.completed),
-    ),
-    metric(
-      "requests_in_flight",
-      "gauge",
-      "Requests in flight",
-      each((one) => one.inFlight),
-    ),
-    metric(
-      "retries_total",
-      "counter",
-      "Request retries",
-      each((one) => one.retries),
-    ),
-    metric(
-      "redirects_total",
-      "counter",
-      "NOT_LEADER responses received",
-      each((one) => one.redirects),
-    ),
-    metric(
-      "request_failures_total",
-      "counter",
-      "Failed requests, by error code",
-      Object.entries(failures).map(([code, value]) => ({ labels: { code }, value })),
-    ),
+    counter("requests_completed_total", "Requests completed", perKind("completed")),
+    gauge("requests_in_flight", "Requests in flight", perKind("inFlight")),
+    counter("retries_total", "Request retries", perKind("retries")),
+    counter("redirects_total", "NOT_LEADER responses received", perKind("redirects")),
+    counter("request_failures_total", "Failed requests, by error code", labelled("code", failures)),
     metric(
       "request_duration_seconds",
       "histogram",
       "Request duration, including retries",
       requestLatencySamples(requests),
     ),
-    metric("connections", "gauge", "Connections to nodes", [{ value: connections }]),
-    metric("has_leader", "gauge", "1 if the client knows a leader, otherwise 0", [
-      { value: leaderEndpoint === null ? 0 : 1 },
-    ]),
-    metric("sessions_opened_total", "counter", "Sessions opened", [{ value: sessions.opened }]),
-    metric("sessions_expired_total", "counter", "Sessions ended by the cluster", [
-      { value: sessions.expired },
-    ]),
-    remainingSessionMetric(sessions),
+    gauge("connections", "Connections to nodes", connections),
+    gauge("has_leader", "1 if the client knows a leader, otherwise 0", leaderEndpoint === null ? 0 : 1),
+    counter("sessions_opened_total", "Sessions opened", sessions.opened),
+    counter("sessions_expired_total", "Sessions ended by the cluster", sessions.expired),
+    gauge("session_remaining_seconds", "Shortest remaining validity of an open session", leastSeconds),
     ...leaseMetrics(leases),
-    metric("overdue_work", "gauge", "Work functions still running after their lease was lost", [
-      { value: overdueWork.length },
-    ]),
-    metric("blocked_recipes", "gauge", "Running recipes that cannot work, at most 100", [
-      { value: metrics.blockedRecipes.length },
-    ]),
+    gauge("overdue_work", "Work functions still running after their lease was lost", overdueWork.length),
+    gauge("blocked_recipes", "Running recipes that cannot work, at most 100", metrics.blockedRecipes.length),
     ...recipeMetrics(metrics.recipes),
   ];
-}
-
-function remainingSessionMetric({ open }: ClusterMetrics["sessions"]): Metric {
-  const leastMs = open.reduce((least, { remainingMs }) => Math.min(least, remainingMs), Infinity);
-  const samples = open.length === 0 ? [] : [{ value: leastMs / 1_000 }];
-  return metric(
-    "session_remaining_seconds",
-    "gauge",
-    "Shortest remaining validity of an open session",
-    samples,
-  );
 }
 
 function recipeMetrics(recipes: ClusterMetrics["recipes"]): readonly Metric[] {
@@ -99,15 +57,10 @@ function recipeMetrics(recipes: ClusterMetrics["recipes"]): readonly Metric[] {
     ({ recipe, usedMs }) => usedMs >= minExportedMs || !brieflyUsed.includes(recipe),
   );
   const each = (label: "event" | "gauge"): readonly Sample[] =>
-    lasting.flatMap(({ recipe, name, ...values }) =>
-      Object.entries(values[`${label}s`]).map(([key, value]) => ({
-        labels: { recipe, name, [label]: key },
-        value,
-      })),
-    );
+    lasting.flatMap(({ recipe, name, ...values }) => labelled(label, values[`${label}s`], { recipe, name }));
   return [
-    metric("recipe_events_total", "counter", "Events of a recipe in this client", each("event")),
-    metric("recipe_state", "gauge", "Current values of a recipe in this client", each("gauge")),
+    counter("recipe_events_total", "Events of a recipe in this client", each("event")),
+    gauge("recipe_state", "Current values of a recipe in this client", each("gauge")),
   ];
 }
 
@@ -139,49 +92,53 @@ function leaseMetrics({ held, acquired, jeopardies, ended }: ClusterMetrics["lea
   // same labels and Prometheus rejects duplicate series.
   const lasting = held.filter(({ heldMs }) => heldMs >= minExportedMs);
   const newest = [...new Map(lasting.map((lease) => [lease.name, lease])).values()];
-  const each = (value: (lease: LeaseMetrics) => number | null): readonly Sample[] =>
-    newest.slice(0, maxExportedLeases).flatMap((lease) => {
-      const found = value(lease);
-      return found === null ? [] : [{ labels: { name: lease.name }, value: found }];
-    });
+  const each = (field: "term" | `${"held" | "remaining" | "sinceProgress"}Ms`): readonly Sample[] =>
+    newest
+      .slice(0, maxExportedLeases)
+      .flatMap(({ name, [field]: value }) =>
+        value === null ? [] : [{ labels: { name }, value: field === "term" ? value : value / 1_000 }],
+      );
   return [
-    metric("leases_acquired_total", "counter", "Leases acquired by this client", [{ value: acquired }]),
-    metric("lease_jeopardies_total", "counter", "Times a lease entered jeopardy", [{ value: jeopardies }]),
-    metric(
-      "leases_ended_total",
-      "counter",
-      "Leases released or lost, by reason",
-      Object.entries(ended).map(([reason, value]) => ({ labels: { reason }, value })),
-    ),
-    metric(
-      "lease_held_term",
-      "gauge",
-      "Term of the held lease",
-      each(({ term }) => term),
-    ),
-    metric(
-      "lease_held_seconds",
-      "gauge",
-      "Time since the lease was acquired",
-      each(({ heldMs }) => heldMs / 1_000),
-    ),
-    metric(
-      "lease_remaining_seconds",
-      "gauge",
-      "Time until the local lease deadline",
-      each(({ remainingMs }) => remainingMs / 1_000),
-    ),
-    metric(
+    counter("leases_acquired_total", "Leases acquired by this client", acquired),
+    counter("lease_jeopardies_total", "Times a lease entered jeopardy", jeopardies),
+    counter("leases_ended_total", "Leases released or lost, by reason", labelled("reason", ended)),
+    gauge("lease_held_term", "Term of the held lease", each("term")),
+    gauge("lease_held_seconds", "Time since the lease was acquired", each("heldMs")),
+    gauge("lease_remaining_seconds", "Time until the local lease deadline", each("remainingMs")),
+    gauge(
       "lease_since_progress_seconds",
-      "gauge",
       "Time since the work last reported progress",
-      each(({ sinceProgressMs }) => (sinceProgressMs === null ? null : sinceProgressMs / 1_000)),
+      each("sinceProgressMs"),
     ),
   ];
 }
 
-function metric(name: string, kind: Metric["kind"], help: string, samples: readonly Sample[]): Metric {
-  return { name: `client_${name}`, kind, help, samples };
+type Values = number | readonly Sample[];
+
+function metric(name: string, kind: Metric["kind"], help: string, values: Values): Metric {
+  return {
+    name: `client_${name}`,
+    kind,
+    help,
+    samples: typeof values === "number" ? [{ value: values }] : values,
+  };
+}
+
+function counter(name: string, help: string, values: Values): Metric {
+  return metric(name, "counter", help, values);
+}
+
+function gauge(name: string, help: string, values: Values): Metric {
+  return metric(name, "gauge", help, values);
+}
+
+/** Returns one sample for each key, which becomes the value of `label`. */
+function labelled(
+  label: string,
+  values: Readonly<Record<string, number>>,
+  others: Sample["labels"] = {},
+): Sample[] {
+  return Object.entries(values).map(([key, value]) => ({ labels: { ...others, [label]: key }, value }));
 }
 
 export interface Sample {

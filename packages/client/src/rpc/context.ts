@@ -16,8 +16,8 @@ import {
   TaskSet,
   timers,
 } from "@quorate/base";
+import type { RequestOptions } from "@quorate/client-base";
 import { maxRequestTimeoutMs } from "@quorate/protocol";
-import type { RequestOptions } from "../api/types.ts";
 
 export interface CallOptions {
   readonly timeoutMs: number;

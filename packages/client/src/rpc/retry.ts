@@ -16,6 +16,13 @@ import {
   sleep,
 } from "@quorate/base";
 import {
+  CompactedError,
+  clusterChanged,
+  isTraced,
+  requestChannel,
+  traced,
+} from "@quorate/client-base/internal";
+import {
   type Effect,
   type Failure,
   peekCommandKind,
@@ -28,8 +35,6 @@ import {
   requestSpecs,
   type Target,
 } from "@quorate/protocol";
-import { CompactedError, clusterChanged } from "../errors.ts";
-import { isTraced, requestChannel, traced } from "../tracing.ts";
 import type { Attempt, Connection } from "./connection.ts";
 import { type BoundOptions, type CallContext, type CallTracker, callOptions } from "./context.ts";
 import type { Router } from "./router.ts";

@@ -8,6 +8,7 @@
  */
 
 import { afterEffect, backoffMs, type Cancel, InFlightMap, QuorateError, sleep } from "@quorate/base";
+import { clusterChanged, isTraced, requestChannel, traced } from "@quorate/client-base/internal";
 import {
   type Command,
   encodeBatch,
@@ -23,7 +24,6 @@ import {
   sessionWindow,
   type WriteResponse,
 } from "@quorate/protocol";
-import { clusterChanged } from "../errors.ts";
 import type { Attempt, Connection } from "../rpc/connection.ts";
 import { CallContext } from "../rpc/context.ts";
 import {
@@ -36,7 +36,6 @@ import {
   unknownAdvice,
 } from "../rpc/retry.ts";
 import type { Router } from "../rpc/router.ts";
-import { isTraced, requestChannel, traced } from "../tracing.ts";
 import type { Executed } from "./writer.ts";
 
 interface Call {

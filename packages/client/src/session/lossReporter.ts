@@ -4,6 +4,7 @@
  */
 
 import { type Clock, callListener, invalidArgument, type Logger, showValue } from "@quorate/base";
+import { formatKey, type Warn } from "@quorate/client-base/internal";
 import {
   type ByteString,
   type Command,
@@ -17,9 +18,7 @@ import {
   textOfByteString,
 } from "@quorate/protocol";
 import type { SessionLostEvent } from "../api/cluster.ts";
-import { formatKey } from "../encoding/keys.ts";
-import { asPartOf, noWork } from "../supervision/enclosingWork.ts";
-import type { Warn } from "../supervision/warnings.ts";
+import { asPartOf, noWork } from "../enclosingWork.ts";
 
 /** How long `health()` warns about a lost session. The warning stays longer while `#missing` contains any key. */
 const warningMs = 60_000;

@@ -18,12 +18,12 @@ import {
   TaskSet,
   within,
 } from "@quorate/base";
+import { guaranteedMs } from "@quorate/client-base/internal";
 import type { Command, LeaseSet, RequestOf, SessionLease } from "@quorate/protocol";
 import { CallContext } from "../rpc/context.ts";
 import { type Retrier, unknownAdvice } from "../rpc/retry.ts";
 import type { Router } from "../rpc/router.ts";
 import { CommandStream } from "./commandStream.ts";
-import { guaranteedMs } from "./deadline.ts";
 import type { Renewable, Renewals } from "./renewals.ts";
 import type { Executed } from "./writer.ts";
 

@@ -6,15 +6,4 @@
  * @module
  */
 
-export {
-  type FencedOperation,
-  FencedResource,
-  type FencedResourceOptions,
-  fileTermStore,
-  StaleTermError,
-  type TermRefusal,
-  type TermStore,
-  termFrom,
-  termHeaders,
-  termRefusal,
-} from "@quorate/client/fencing";
+export * from "@quorate/client/fencing";

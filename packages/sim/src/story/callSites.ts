@@ -21,7 +21,8 @@ const framesInPath = 3;
 /** The folder that contains this package: `packages` in a checkout, and `node_modules/@quorate` otherwise. */
 const packagesDir = normalized(new URL("../../../", import.meta.url).href);
 /** The distributed `quorate` bundles the private packages. */
-const ownFiles = /\/node_modules\/(quorate|@quorate\/(base|client|node|sim|sim-cluster))\/(src|dist)\//;
+const ownFiles =
+  /\/node_modules\/(quorate|@quorate\/(base|client|client-base|node|recipes|sim|sim-cluster))\/(src|dist)\//;
 const sites = new Map<string, CallSite>();
 const origins = new Map<string, Origin>();
 /** The packages of the entry files in use. If an entry file is installed, its package is the application. */

@@ -6,7 +6,8 @@
  */
 import { invalidArgument, QuorateError, requireFunction } from "@quorate/base";
 import { integer, optionSet, parseOptions, text, withDefault } from "@quorate/base/options";
-import { checkedOperation, type FencedOperation, StaleTermError } from "../term.ts";
+import { StaleTermError } from "@quorate/client-base";
+import { checkedOperation, type FencedOperation } from "../term.ts";
 import type { Claim, Database } from "./database.ts";
 import { quotedName, type SqlDialect, sqlDialects, unknownDialect } from "./dialects.ts";
 import {

@@ -6,13 +6,4 @@
  * @module
  */
 
-export {
-  type FencedOperation,
-  type RowUpdate,
-  type SqlConnection,
-  type SqlDialect,
-  type SqlFence,
-  type SqlFenceOptions,
-  StaleTermError,
-  sqlFence,
-} from "@quorate/client/fencing/sql";
+export * from "@quorate/client/fencing/sql";
