@@ -29,8 +29,8 @@ function docstrings(file: string, name: string, prefix = ""): [string, string][]
 
 const described = new Map([
   ...docstrings("node/src/options", "JoinOptions"),
-  ...docstrings("node/src/raftMachine/tuning", "TuningOptions"),
-  ...docstrings("node/src/raftMachine/tuning", "SnapshotOptions", "snapshots."),
+  ...docstrings("node/src/raftAdapter/tuning", "TuningOptions"),
+  ...docstrings("node/src/raftAdapter/tuning", "SnapshotOptions", "snapshots."),
   ...docstrings("node/src/etcdOptions", "EtcdOptions", "etcd."),
   ...docstrings("node/src/environment", "EnvironmentOptions"),
   ...docstrings("transport/src/network/credentialOptions", "CredentialOptions"),

@@ -6,7 +6,7 @@ import { type AppliedEntry, applyEntry, createStore, finish } from "@quorate/kv/
 import { encodeBatch, encodeProposal, latestClusterVersion, peekCommandKind } from "@quorate/protocol";
 import { simulate } from "@quorate/sim";
 import fc from "fast-check";
-import { hashMachineState, saveState } from "../../packages/node/src/hosting/savedState.ts";
+import { hashMachineState, saveState } from "../../packages/node/src/machineCode/savedState.ts";
 import { saveStoreSnapshot } from "../../packages/node/src/restore/index.ts";
 import { ReferenceStore } from "../../packages/sim-cluster/src/workloads/referenceStore.ts";
 import { longHistories } from "../kv/machine/harness/histories.ts";

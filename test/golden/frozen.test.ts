@@ -9,7 +9,7 @@ import type { NodeId } from "@quorate/raft";
 import { inspectSnapshotFile } from "@quorate/storage";
 import { readRequests, readResponses, requestFrames, responseFrames } from "@quorate/transport/links";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { hashMachineState, loadState, saveState } from "../../packages/node/src/hosting/savedState.ts";
+import { hashMachineState, loadState, saveState } from "../../packages/node/src/machineCode/savedState.ts";
 import { restoreSnapshot } from "../../packages/node/src/restore/index.ts";
 import { decodeFrame, encodeFrame } from "../../packages/transport/src/codec/frame.ts";
 import { within } from "../harness/real/waiting.ts";

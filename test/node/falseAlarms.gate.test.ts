@@ -2,7 +2,7 @@
 import type { AssembledNode } from "@quorate/node/internal";
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import { describe, expect, it, vi } from "vitest";
-import { CoreDriver } from "../../packages/raft/src/node/coreDriver.ts";
+import { CoreDriver } from "../../packages/raft/src/node/driver/coreDriver.ts";
 import { noticeWith } from "../harness/notices.ts";
 
 const partsOf = (world: VirtualWorld, name: string) => world.node(name) as AssembledNode;

@@ -154,7 +154,7 @@ it.each([
       "node/network.js",
       "node/nodeControl.js",
       "node/options.js",
-      "node/raftMachine/tuning.js",
+      "node/raftAdapter/tuning.js",
       "raft/core/quorum.js",
       "raft/node/options.js",
     ]);

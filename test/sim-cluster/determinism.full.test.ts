@@ -18,7 +18,7 @@ const { calls, trap } = vi.hoisted(() => {
         const isDrain =
           name === "setImmediate" && callers?.[0].includes("/sim-cluster/src/environment/world");
         // The time limit of a hosted machine is real, because its code takes no virtual time.
-        const isLimit = name === "now" && callers?.[0].includes("/hosting/runner.ts");
+        const isLimit = name === "now" && callers?.[0].includes("/machineCode/runner.ts");
         if (callers && !isDrain && !isLimit) calls.add(`${name} at ${callers.join(", ")}`);
         return Reflect.apply(real, self, given);
       };

@@ -22,5 +22,5 @@ export type * from "./api/machine.ts";
 export { connect } from "./connect.ts";
 export { parseSequencer } from "./lease/lease.ts";
 export { defineMachine } from "./machine.ts";
-export { prometheusText } from "./metrics/prometheus.ts";
+export { prometheusText } from "./monitoring/prometheus.ts";
 export { type SharedCluster, shared } from "./shared.ts";

@@ -4,10 +4,10 @@ import { parentPort, Worker } from "node:worker_threads";
 import type { LogFields, Logger } from "@quorate/base";
 import type { ClusterMetrics } from "@quorate/client/internal";
 import type { AssembledNode } from "./assembleNode.ts";
-import { catchStrayErrorsOfThread } from "./hosting/strayErrors.ts";
 import { encode, Link, type Message } from "./isolation/link.ts";
 import type { HostMethods, NodeMethods } from "./isolation/methods.ts";
 import { dedicateProcess } from "./isolation/tuning.ts";
+import { catchStrayErrorsOfThread } from "./machineCode/strayErrors.ts";
 import { runNode } from "./runNode.ts";
 
 /** Limits the wait for the host (the application), so that the node can stop even if the host hangs. */

@@ -57,14 +57,14 @@ import {
   resolveAutopilot,
 } from "./autopilot/options.ts";
 import { type EtcdOptions, type EtcdSettings, etcdOptions, resolveEtcd } from "./etcdOptions.ts";
-import type { MachineSource } from "./hosting/runner.ts";
+import type { MachineSource } from "./machineCode/runner.ts";
 import {
   type ResolvedTuning,
   resolveTuning,
   type TuningOptions,
   type TuningSettings,
   tuning,
-} from "./raftMachine/tuning.ts";
+} from "./raftAdapter/tuning.ts";
 
 export type Isolation = "inline" | "worker" | "process";
 

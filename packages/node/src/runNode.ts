@@ -12,11 +12,11 @@ import { type AssembledNode, assembleNode, type NodePorts } from "./assembleNode
 import { RejoinArchives } from "./autopilot/archives.ts";
 import { withdrawUrl } from "./etcd/memberUrl.ts";
 import type { EtcdPort, EtcdPorts } from "./etcd/port.ts";
-import { loadMachines } from "./hosting/runner.ts";
 import { DelayMonitor } from "./isolation/delayMonitor.ts";
 import { isDedicatedProcess, memoryLimitBytes, neededMemoryBytes } from "./isolation/tuning.ts";
 import type { NodeParts } from "./lifecycle.ts";
 import { openLifelines } from "./lifelines.ts";
+import { loadMachines } from "./machineCode/runner.ts";
 import { networkOf } from "./network.ts";
 import { type JoinOptions, type JoinSettings, type ResolvedJoin, resolveJoinOptions } from "./options.ts";
 import { NodeRoutes } from "./routes.ts";

@@ -14,7 +14,7 @@ export type {
   SnapshotContext,
   SnapshotSource,
   StateMachine,
-} from "@quorate/node/raftMachine";
+} from "@quorate/node/raftAdapter";
 export {
   type AppendRequest,
   type AppendResponse,

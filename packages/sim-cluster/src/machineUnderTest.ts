@@ -3,7 +3,7 @@
  * and transport. Only the types are here, because the options of a run mention them. `@quorate/sim` runs the machine.
  */
 import type { MachineDefinition } from "@quorate/client";
-import type { StateMachine } from "@quorate/node/raftMachine";
+import type { StateMachine } from "@quorate/node/raftAdapter";
 import type { Model } from "./linearizability/model.ts";
 
 /** The context in which a state machine starts. */

@@ -56,9 +56,9 @@ const patch: readonly Edit[] = [
   ],
 
   // New state.
-  ["kv/src/machine/state.ts", "  release: string;", "$& banner: string;"],
-  ["kv/src/machine/state.ts", 'release: "",', '$& banner: "",'],
-  ["kv/src/machine/state.ts", "release: state.release,", "$& banner: state.banner,"],
+  ["kv/src/machine/state/store.ts", "  release: string;", "$& banner: string;"],
+  ["kv/src/machine/state/store.ts", 'release: "",', '$& banner: "",'],
+  ["kv/src/machine/state/store.ts", "release: state.release,", "$& banner: state.banner,"],
   ["kv/src/machine/snapshot/sections.ts", "type PartlyHere =", '$& "banner" |'],
   [
     "kv/src/machine/snapshot/sections.ts",
@@ -92,7 +92,7 @@ const patch: readonly Edit[] = [
   // A new field of a command.
   ["protocol/src/commands/kv.ts", "const put = {", `$& announce: since(${nextVersion}, flag),`],
   [
-    "kv/src/machine/kv.ts",
+    "kv/src/machine/keys/writes.ts",
     '  return refusal ?? { kind: "put"',
     "if (command.announce && !refusal) state.banner = key; $&",
   ],
@@ -130,7 +130,7 @@ const patch: readonly Edit[] = [
     "setBanner(text: string): Promise<void>; banner(): Promise<string>; $&",
   ],
   [
-    "client/src/admin.ts",
+    "client/src/admin/cluster.ts",
     "type Maintenance =",
     `type BannerMethods = Pick<import("./api/cluster.ts").Cluster, "setBanner" | "banner">;
     export function bannerMethods(ports: RequestPorts): BannerMethods {

@@ -12,10 +12,10 @@ import { asIndex, asTerm, type Entry, type LogStore, memberId, type NodeId, vote
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { CoreDriver } from "../../../packages/raft/src/node/coreDriver.ts";
+import { CoreDriver } from "../../../packages/raft/src/node/driver/coreDriver.ts";
+import { MembershipWaiters, Waiters } from "../../../packages/raft/src/node/driver/waiters.ts";
 import { coreOptions, resolveRaftOptions } from "../../../packages/raft/src/node/options.ts";
 import { restoreMachine } from "../../../packages/raft/src/node/snapshot/coordinator.ts";
-import { MembershipWaiters, Waiters } from "../../../packages/raft/src/node/waiters.ts";
 import { hasFixedSeeds } from "../../harness/settings.ts";
 import { longHistories } from "./harness/histories.ts";
 import { longLeaseHistories } from "./harness/leaseHistories.ts";

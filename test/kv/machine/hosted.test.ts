@@ -10,8 +10,8 @@ import { MachineRunner } from "@quorate/node/internal";
 import { type Command, encodeProposal, type Origin } from "@quorate/protocol";
 import { asIndex, asTerm } from "@quorate/raft";
 import { describe, expect, expectTypeOf, it } from "vitest";
-import { QueryGuard } from "../../../packages/node/src/hosting/queryGuard.ts";
-import { loadMachines } from "../../../packages/node/src/hosting/runner.ts";
+import { QueryGuard } from "../../../packages/node/src/machineCode/queryGuard.ts";
+import { loadMachines } from "../../../packages/node/src/machineCode/runner.ts";
 import { toMessage } from "../../harness/notices.ts";
 
 const list = defineMachine({

@@ -6,7 +6,7 @@ import { type Command, encodeProposal, warningOf } from "@quorate/protocol";
 import { asIndex, asTerm, type Entry } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
 import { CorruptionChecker } from "../../../packages/kv/src/server/tasks/corruptionChecker.ts";
-import { loadMachines } from "../../../packages/node/src/hosting/runner.ts";
+import { loadMachines } from "../../../packages/node/src/machineCode/runner.ts";
 import { member } from "../../transport/harness.ts";
 
 const { checkIntervalEntries } = defaultThresholds;

@@ -13,7 +13,7 @@ import {
 import { nodeIdOf } from "@quorate/raft";
 import { clientHello, pack, requestFrames } from "@quorate/transport/links";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { loadMachines } from "../../../packages/node/src/hosting/runner.ts";
+import { loadMachines } from "../../../packages/node/src/machineCode/runner.ts";
 import { commandExamples } from "../../golden/examples.ts";
 import { type VirtualClock, virtualClock } from "../../harness/virtualClock.ts";
 import { settle } from "../../transport/harness.ts";

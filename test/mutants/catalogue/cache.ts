@@ -10,7 +10,7 @@ export const cache: readonly Mutant[] = [
     file: "packages/client/src/kv/cache.ts",
     find: "if (!event.last) continue;",
     replace: "",
-    killedBy: "test/client/recipes/cache.gate.test.ts",
+    killedBy: "test/client/cache.gate.test.ts",
     search,
   },
   {
@@ -20,7 +20,7 @@ export const cache: readonly Mutant[] = [
     file: "packages/client/src/kv/update.ts",
     find: "{ ifRevision: entry.modRevision }",
     replace: "{}",
-    killedBy: "test/client/recipes/cache.gate.test.ts",
+    killedBy: "test/client/cache.gate.test.ts",
     search,
   },
 ];

@@ -5,8 +5,8 @@ const core = "packages/raft/src/core";
 const limits = "test/raft/core/membershipLimits.test.ts";
 const transfer = "test/raft/core/transfer.test.ts";
 const changes = "test/raft/core/membership.test.ts";
-const removalRules = "packages/raft/src/node/standing/removal.ts";
-const removal = "test/raft/node/standing/removal.test.ts";
+const removalRules = "packages/raft/src/node/joinAndLeave/removal.ts";
+const removal = "test/raft/node/joinAndLeave/removal.test.ts";
 const needsRareRejoin = unsearched(
   "it needs an immediate rejoin or two clusters at one address, which random runs do not produce",
 );

@@ -11,7 +11,7 @@ export const queues: readonly Mutant[] = [
     file: "packages/kv/src/machine/keyExpiry.ts",
     find: "  keyTimers.clockMs = clockMs;\n",
     replace: "  startTimers(context, revision, downUntilMs);\n  keyTimers.clockMs = clockMs;\n",
-    killedBy: "test/client/recipes/keyTtl.gate.test.ts",
+    killedBy: "test/client/keyTtl.gate.test.ts",
     search: swarmRuns("key expiry"),
   },
   {
@@ -21,7 +21,7 @@ export const queues: readonly Mutant[] = [
     file: "packages/kv/src/server/tasks/keyExpirer.ts",
     find: "Math.min(lastMs + intervalMs, nextRecordMs(startMs, lastMs))",
     replace: "lastMs + intervalMs",
-    killedBy: "test/client/recipes/keyTtl.gate.test.ts",
+    killedBy: "test/client/keyTtl.gate.test.ts",
     search,
   },
   {
@@ -32,7 +32,7 @@ export const queues: readonly Mutant[] = [
     find: "(await runOp(ports, { increment: key, by, ...ttlOf(rest) }, rest)).value",
     replace:
       "{ const value = Number((await kv.get(key))?.value ?? 0) + by;\nawait kv.put(key, value);\nreturn value; }",
-    killedBy: "test/client/recipes/counter.gate.test.ts",
+    killedBy: "test/client/counter.gate.test.ts",
     search,
   },
   {
@@ -52,7 +52,7 @@ export const queues: readonly Mutant[] = [
     file: "packages/kv/src/machine/queue/handlers.ts",
     find: "message?.delivery?.term === term ? message : undefined",
     replace: "term > 0 ? message : undefined",
-    killedBy: "test/client/recipes/queueFaults.gate.test.ts",
+    killedBy: "test/recipes/queueFaults.gate.test.ts",
     search,
   },
   {
@@ -102,7 +102,7 @@ export const queues: readonly Mutant[] = [
     file: "packages/kv/src/machine/queue/handlers.ts",
     find: "dueRevision: entryRevision(context), atMs",
     replace: "atMs",
-    killedBy: "test/client/recipes/userCode.gate.test.ts",
+    killedBy: "test/recipes/userCode.gate.test.ts",
     search,
   },
   {
@@ -112,7 +112,7 @@ export const queues: readonly Mutant[] = [
     file: "packages/kv/src/machine/queue/reads.ts",
     find: "suspicionOf(worker, message) >= own",
     replace: "worker + own >= 0",
-    killedBy: "test/client/recipes/queueRetries.gate.test.ts",
+    killedBy: "test/recipes/queueRetries.gate.test.ts",
     search,
   },
   {
@@ -122,7 +122,7 @@ export const queues: readonly Mutant[] = [
     file: "packages/kv/src/machine/queue/reads.ts",
     find: "Number(session >= newSessionsFrom)",
     replace: "Number(newSessionsFrom >= 0)",
-    killedBy: "test/client/recipes/queueRetries.gate.test.ts",
+    killedBy: "test/recipes/queueRetries.gate.test.ts",
     search,
   },
   {
@@ -132,7 +132,7 @@ export const queues: readonly Mutant[] = [
     file: "packages/kv/src/machine/queue/handlers.ts",
     find: "failedBy: withFailure(context, message, delivery)",
     replace: "failedBy: message.failedBy",
-    killedBy: "test/client/recipes/queueRetries.gate.test.ts",
+    killedBy: "test/recipes/queueRetries.gate.test.ts",
     search,
   },
   {
@@ -142,14 +142,14 @@ export const queues: readonly Mutant[] = [
     file: "packages/kv/src/machine/queue/reads.ts",
     find: "queue.lastChanceInFlight === 0",
     replace: "queue.lastChanceInFlight >= 0",
-    killedBy: "test/client/recipes/queue.gate.test.ts",
+    killedBy: "test/recipes/queue.gate.test.ts",
     search,
   },
   {
     id: "image-repeats-command",
     name: "a machine applies the last command of an image again",
     source: "a command is never applied twice",
-    file: "packages/kv/src/machine/hostedState.ts",
+    file: "packages/kv/src/machine/state/machines.ts",
     find: "slice(commandsUpTo(machine, image.offset));",
     replace: "slice(commandsUpTo(machine, image.offset - 1));",
     killedBy: "test/kv/machine/hosted.test.ts",

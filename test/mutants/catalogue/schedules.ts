@@ -11,7 +11,7 @@ export const schedules: readonly Mutant[] = [
     file: "packages/recipes/src/schedule/stateWriter.ts",
     find: "Math.max(cursorMs, Math.min(nowMs, nextMs ?? nowMs) - 1)",
     replace: "Math.min(nowMs, nextMs ?? nowMs) - 1",
-    killedBy: "test/client/recipes/schedule.gate.test.ts",
+    killedBy: "test/recipes/schedule.gate.test.ts",
     search,
   },
   {
@@ -21,7 +21,7 @@ export const schedules: readonly Mutant[] = [
     file: "packages/recipes/src/schedule/stateWriter.ts",
     find: "[isUnchanged, ...conditions]",
     replace: "[isUnchanged, ...conditions].slice(1)",
-    killedBy: "test/client/recipes/scheduleChanges.gate.test.ts",
+    killedBy: "test/recipes/scheduleChanges.gate.test.ts",
     search,
   },
   {
@@ -31,7 +31,7 @@ export const schedules: readonly Mutant[] = [
     file: "packages/recipes/src/schedule/registration.ts",
     find: "entry?.createRevision !== this.#schedule?.createRevision",
     replace: "entry === undefined",
-    killedBy: "test/client/recipes/scheduleChanges.gate.test.ts",
+    killedBy: "test/recipes/scheduleChanges.gate.test.ts",
     search,
   },
   {
@@ -41,7 +41,7 @@ export const schedules: readonly Mutant[] = [
     file: "packages/recipes/src/group/group.ts",
     find: "...old.map(([each]) => ({ delete: each })),",
     replace: "...old.map(([each]) => ({ get: each })),",
-    killedBy: "test/client/recipes/group.gate.test.ts",
+    killedBy: "test/recipes/group.gate.test.ts",
     search,
   },
   {
@@ -51,7 +51,7 @@ export const schedules: readonly Mutant[] = [
     file: "packages/recipes/src/group/barriers.ts",
     find: "setAt ??= entry?.createRevision;",
     replace: "",
-    killedBy: "test/client/recipes/barriers.gate.test.ts",
+    killedBy: "test/recipes/barriers.gate.test.ts",
     search,
   },
   {
@@ -61,7 +61,7 @@ export const schedules: readonly Mutant[] = [
     file: "packages/recipes/src/group/barriers.ts",
     find: "inside.length > 0 || waiting.length < parties",
     replace: "inside.length + waiting.length < parties",
-    killedBy: "test/client/recipes/barriers.gate.test.ts",
+    killedBy: "test/recipes/barriers.gate.test.ts",
     search,
   },
   {
@@ -71,7 +71,7 @@ export const schedules: readonly Mutant[] = [
     file: "packages/recipes/src/schedule/runs.ts",
     find: "crashes: before.crashes + 1 }",
     replace: "crashes: before.crashes }",
-    killedBy: "test/client/recipes/userCode.gate.test.ts",
+    killedBy: "test/recipes/userCode.gate.test.ts",
     search,
   },
   {
@@ -81,7 +81,7 @@ export const schedules: readonly Mutant[] = [
     file: "packages/recipes/src/supervision/attemptLog.ts",
     find: "started(found.attempts, lease.term)",
     replace: "started(found.attempts, 0)",
-    killedBy: "test/client/recipes/userCode.gate.test.ts",
+    killedBy: "test/recipes/userCode.gate.test.ts",
     search,
   },
   {
@@ -91,7 +91,7 @@ export const schedules: readonly Mutant[] = [
     file: "packages/recipes/src/supervision/supervisor.ts",
     find: "if (!signal.aborted) this.#probeFailed(error, startMs);",
     replace: "if (signal.aborted) this.#probeFailed(error, startMs);",
-    killedBy: "test/client/recipes/userCode.gate.test.ts",
+    killedBy: "test/recipes/userCode.gate.test.ts",
     search,
   },
   {
@@ -101,7 +101,7 @@ export const schedules: readonly Mutant[] = [
     file: "packages/recipes/src/supervision/task.ts",
     find: "return isRecent ? this.#failure?.text : undefined;",
     replace: "return isRecent ? undefined : this.#failure?.text;",
-    killedBy: "test/client/recipes/userCode.gate.test.ts",
+    killedBy: "test/recipes/userCode.gate.test.ts",
     search,
   },
   {
@@ -111,7 +111,7 @@ export const schedules: readonly Mutant[] = [
     file: "packages/recipes/src/supervision/attemptLog.ts",
     find: "const maxRetryDelayMs = 30_000;",
     replace: "const maxRetryDelayMs = 3_600_000;",
-    killedBy: "test/client/recipes/userCode.gate.test.ts",
+    killedBy: "test/recipes/userCode.gate.test.ts",
     search,
   },
   {
@@ -121,7 +121,7 @@ export const schedules: readonly Mutant[] = [
     file: "packages/recipes/src/supervision/supervisor.ts",
     find: "if (isStopRequested()) return undefined;",
     replace: "",
-    killedBy: "test/client/recipes/stopping.gate.test.ts",
+    killedBy: "test/recipes/stopping.gate.test.ts",
     search,
   },
   {
@@ -131,7 +131,7 @@ export const schedules: readonly Mutant[] = [
     file: "packages/recipes/src/supervision/attempt.ts",
     find: 'task.stopping.aborted ? "interrupted" : "failed"',
     replace: '"failed"',
-    killedBy: "test/client/recipes/stopping.gate.test.ts",
+    killedBy: "test/recipes/stopping.gate.test.ts",
     search,
   },
   {
@@ -141,7 +141,7 @@ export const schedules: readonly Mutant[] = [
     file: "packages/node/src/embeddedClient.ts",
     find: '!others.jobs.includes("draining") && !maySoonDrain',
     replace: "!maySoonDrain",
-    killedBy: "test/client/recipes/userCodeEmbedded.gate.test.ts",
+    killedBy: "test/recipes/userCodeEmbedded.gate.test.ts",
     search,
   },
   {
@@ -191,7 +191,7 @@ export const schedules: readonly Mutant[] = [
     file: "packages/client/src/lease/lease.ts",
     find: "this.#canReleaseLost = true;",
     replace: "this.#canReleaseLost = false;",
-    killedBy: "test/client/recipes/stopping.gate.test.ts",
+    killedBy: "test/recipes/stopping.gate.test.ts",
     search,
   },
   {
@@ -201,7 +201,7 @@ export const schedules: readonly Mutant[] = [
     file: "packages/client/src/lease/lease.ts",
     find: 'this.#lose("noProgress");\n    this.#canReleaseLost = false;',
     replace: 'this.#lose("noProgress");',
-    killedBy: "test/client/recipes/stopping.gate.test.ts",
+    killedBy: "test/recipes/stopping.gate.test.ts",
     search,
   },
 ];

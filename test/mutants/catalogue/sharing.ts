@@ -3,13 +3,13 @@ import { type Mutant, unsearched } from "../mutant.ts";
 
 const search = unsearched("its test runs the recipe under seeded faults");
 const locks = {
-  file: "packages/kv/src/machine/leaseWaiters.ts",
-  killedBy: "test/client/recipes/sharedLocks.gate.test.ts",
+  file: "packages/kv/src/machine/lease/waiters.ts",
+  killedBy: "test/recipes/sharedLocks.gate.test.ts",
   search,
 };
 const shards = {
   file: "packages/recipes/src/shards/worker.ts",
-  killedBy: "test/client/recipes/shards.gate.test.ts",
+  killedBy: "test/recipes/shards.gate.test.ts",
   search,
 };
 

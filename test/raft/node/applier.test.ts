@@ -1,7 +1,7 @@
 import { Scheduler } from "@quorate/base";
 import { asIndex, asTerm, type Entry, type Index } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
-import { Applier } from "../../../packages/raft/src/node/applier.ts";
+import { Applier } from "../../../packages/raft/src/node/driver/applier.ts";
 
 function entry(index: number): Entry {
   return { index: asIndex(index), term: asTerm(1), kind: "command", data: new Uint8Array() };

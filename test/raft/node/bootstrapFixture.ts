@@ -9,8 +9,8 @@ import {
   memberId,
   type NodeId,
 } from "@quorate/raft";
-import { Bootstrapper } from "../../../packages/raft/src/node/bootstrap.ts";
-import { StandingDriver } from "../../../packages/raft/src/node/standing/driver.ts";
+import { StandingDriver } from "../../../packages/raft/src/node/joinAndLeave/driver.ts";
+import { Bootstrapper } from "../../../packages/raft/src/node/peers/bootstrap.ts";
 import { virtualClock } from "../../harness/virtualClock.ts";
 import { emptyRestored } from "./restored.ts";
 

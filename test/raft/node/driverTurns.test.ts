@@ -14,9 +14,9 @@ import {
   votersOnly,
 } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
-import { CoreDriver } from "../../../packages/raft/src/node/coreDriver.ts";
+import { CoreDriver } from "../../../packages/raft/src/node/driver/coreDriver.ts";
+import { MembershipWaiters, Waiters } from "../../../packages/raft/src/node/driver/waiters.ts";
 import { coreOptions, resolveRaftOptions } from "../../../packages/raft/src/node/options.ts";
-import { MembershipWaiters, Waiters } from "../../../packages/raft/src/node/waiters.ts";
 import { type VirtualClock, virtualClock } from "../../transport/harness.ts";
 import { emptyRestored } from "./restored.ts";
 

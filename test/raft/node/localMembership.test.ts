@@ -1,6 +1,6 @@
 import { asIndex, type Configuration, votersOnly } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
-import { LocalMembership } from "../../../packages/raft/src/node/localMembership.ts";
+import { LocalMembership } from "../../../packages/raft/src/node/joinAndLeave/localMembership.ts";
 import { member } from "../../transport/harness.ts";
 
 const [a, b, c] = ["a", "b", "c"].map((name) => ({ id: member(name), address: `ws://${name}:1` }));

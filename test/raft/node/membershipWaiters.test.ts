@@ -1,6 +1,6 @@
 import { asIndex, asTerm, createState, type MembershipOutcome, type RaftState } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
-import { MembershipWaiters } from "../../../packages/raft/src/node/waiters.ts";
+import { MembershipWaiters } from "../../../packages/raft/src/node/driver/waiters.ts";
 import { configurationFor, defaults, idOf } from "../core/harness/cluster.ts";
 
 /** Returns a log whose newest configuration is entry 2, with the given term. */

@@ -10,7 +10,7 @@ import {
   votersOnly,
 } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
-import { PeerRegistry } from "../../../packages/raft/src/node/peerRegistry.ts";
+import { PeerRegistry } from "../../../packages/raft/src/node/peers/registry.ts";
 import { emptyRestored } from "./restored.ts";
 
 const a = memberId("a" as NodeId, "00000000000000aa");

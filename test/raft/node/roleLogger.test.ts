@@ -1,6 +1,6 @@
 import { asTerm, memberId, type NodeId, type Role } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
-import { RoleLogger } from "../../../packages/raft/src/node/roleLogger.ts";
+import { RoleLogger } from "../../../packages/raft/src/node/status/roleLogger.ts";
 
 const leader = memberId("a" as NodeId, "00000000000000aa");
 

@@ -1,7 +1,7 @@
 import { QuorateError } from "@quorate/base";
 import { asIndex, asTerm } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
-import { Waiters } from "../../../packages/raft/src/node/waiters.ts";
+import { Waiters } from "../../../packages/raft/src/node/driver/waiters.ts";
 
 function proposed(waiters: Waiters<string>, signal?: AbortSignal): { id: number; promise: Promise<unknown> } {
   let id = 0;

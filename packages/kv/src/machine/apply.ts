@@ -22,19 +22,20 @@ import {
 import { recountForbidden } from "./access/forbidden.ts";
 import { accessHandlers } from "./access/handlers.ts";
 import { isLimited, proposalDenial, userOf } from "./access/permissions.ts";
-import { chargeKeys, sharedKeyBytes } from "./accounts.ts";
 import { deduplicate } from "./exactlyOnce.ts";
-import { refundHeadroom } from "./headroom.ts";
 import { addImagePiece, runMachineCommand } from "./hostedCommands.ts";
 import { advanceKeyClock } from "./keyExpiry.ts";
-import { kvHandlers, recordWrites, removePair } from "./kv.ts";
-import { leaseHandlers } from "./leases.ts";
-import { grantToWaiters } from "./leaseWaiters.ts";
-import { setLimits } from "./limits.ts";
+import { runTransaction } from "./keys/transaction.ts";
+import { kvHandlers, recordWrites, removePair } from "./keys/writes.ts";
+import { leaseHandlers } from "./lease/handlers.ts";
+import { currentTermOf } from "./lease/reads.ts";
+import { endDeadSessions, sessionHandlers } from "./lease/sessions.ts";
+import { grantToWaiters } from "./lease/waiters.ts";
 import { maintenanceHandlers } from "./maintenance.ts";
 import { queueHandlers } from "./queue/handlers.ts";
-import { currentTermOf } from "./reads.ts";
-import { endDeadSessions, sessionHandlers } from "./sessions.ts";
+import { chargeKeys, sharedKeyBytes } from "./quota/accounts.ts";
+import { refundHeadroom } from "./quota/headroom.ts";
+import { setLimits } from "./quota/limits.ts";
 import {
   type AppliedEntry,
   type ApplyContext,
@@ -45,8 +46,7 @@ import {
   type Handlers,
   holdsLease,
   type StoreState,
-} from "./state.ts";
-import { runTransaction } from "./transaction.ts";
+} from "./state/store.ts";
 import { raiseVersion, undecodable } from "./version.ts";
 
 /** The result of an entry, and the changes that the server needs in order to answer pending requests. */

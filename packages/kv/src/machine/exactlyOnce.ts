@@ -15,9 +15,9 @@ import {
   sessionWindow,
 } from "@quorate/protocol";
 import { isLimited } from "./access/permissions.ts";
-import { charge, exceedsShare, heldBy, limitOf, userShare } from "./accounts.ts";
-import type { ApplyContext, SessionState, StoreState } from "./state.ts";
-import { mutableSession } from "./state.ts";
+import { charge, exceedsShare, heldBy, limitOf, userShare } from "./quota/accounts.ts";
+import type { ApplyContext, SessionState, StoreState } from "./state/store.ts";
+import { mutableSession } from "./state/store.ts";
 
 export type SessionOrigin = Extract<Origin, { kind: "session" }>;
 

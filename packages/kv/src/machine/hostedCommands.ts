@@ -15,8 +15,8 @@ import {
   warningOf,
 } from "@quorate/protocol";
 import { responseRefusal } from "./exactlyOnce.ts";
-import { bytesIn, emptyMachine, type HostedMachine, replaceBase, storeCommand } from "./hostedState.ts";
-import { type ApplyContext, rejected, type StoreState } from "./state.ts";
+import { bytesIn, emptyMachine, type HostedMachine, replaceBase, storeCommand } from "./state/machines.ts";
+import { type ApplyContext, rejected, type StoreState } from "./state/store.ts";
 
 const unknownText = "The command is committed, but its result is unknown.";
 const unknownBytes = bytesOf(unknownText);

@@ -5,11 +5,11 @@
  */
 
 import { type CommandOf, maxBatchedItems, maxPageBytes } from "@quorate/protocol";
-import { writePair } from "./kv.ts";
+import { writePair } from "./keys/writes.ts";
 import { downMsOf, firstDueMs, firstTimer, setKeyTimer } from "./mvcc/keyTimers.ts";
 import { bytesOfPair } from "./mvcc/pairRecord.ts";
 import { endDelays, endMessageTimer, startMessageTimer } from "./queue/handlers.ts";
-import type { ApplyContext, StoreState } from "./state.ts";
+import type { ApplyContext, StoreState } from "./state/store.ts";
 
 /**
  * Returns the reading that counts an outage, which has lasted from the previous reading until now. The present time is

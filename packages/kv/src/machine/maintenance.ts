@@ -1,7 +1,7 @@
 /** Commands that maintain the store as a whole and change no key. */
 import { type CommandResult, maxReportedMembers } from "@quorate/protocol";
 import { compactThrough } from "./mvcc/history.ts";
-import { bumpRevision, type Handlers, rejected, type StoreState } from "./state.ts";
+import { bumpRevision, type Handlers, rejected, type StoreState } from "./state/store.ts";
 
 export const maintenanceHandlers: Handlers<"startRevision" | "compact" | "raiseRevision" | "publishEtcdUrl"> =
   {

@@ -1,8 +1,8 @@
 /** The cluster version, which is replicated. See `latestClusterVersion` in the command table. */
 import { type RequiredVersion, unsupportedVersion } from "@quorate/base/pure";
 import type { CommandOf, Malformed } from "@quorate/protocol";
-import { upgradeLimits } from "./limits.ts";
-import type { ApplyContext, StoreState } from "./state.ts";
+import { upgradeLimits } from "./quota/limits.ts";
+import type { ApplyContext, StoreState } from "./state/store.ts";
 
 /** Thrown at an entry or a snapshot that needs a later release. Skipping it would make this store differ. */
 export class UnsupportedVersionError extends Error {

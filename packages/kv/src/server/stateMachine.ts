@@ -38,7 +38,7 @@ import {
   writeContent,
 } from "../machine/index.ts";
 import { isSlow } from "./costs/table.ts";
-import { MachineRuns } from "./hosting/machineRuns.ts";
+import { MachineRuns } from "./machines/machineRuns.ts";
 import { QueueMonitor } from "./queueMonitor.ts";
 
 export interface MachineHost {

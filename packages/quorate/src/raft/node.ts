@@ -38,7 +38,7 @@ import {
   throwIfStartAborted,
   tuning,
   worded,
-} from "@quorate/node/raftMachine";
+} from "@quorate/node/raftAdapter";
 import {
   type ChangeOptions,
   isMemberId,

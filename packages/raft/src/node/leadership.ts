@@ -7,10 +7,10 @@
 import { type Clock, invalidArgument, QuorateError, Timer } from "@quorate/base";
 import { configurationOf, isVoter, type MemberId, nodeIdOf, type RaftState } from "../core/index.ts";
 import type { FeatureVersions } from "../ports/index.ts";
-import type { CoreDriver } from "./coreDriver.ts";
+import type { CoreDriver } from "./driver/coreDriver.ts";
+import type { Waiters } from "./driver/waiters.ts";
 import { type Features, fitness } from "./features.ts";
 import type { NodeEvent, TransferOptions, TransferResult } from "./raftNode.ts";
-import type { Waiters } from "./waiters.ts";
 
 export interface LeadershipPorts {
   /** Returns the driver, or an error if the node is not accepting requests. */

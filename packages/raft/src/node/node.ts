@@ -31,13 +31,14 @@ import {
 } from "../core/index.ts";
 import type { BootstrapRecord, Departure } from "../ports/index.ts";
 import { continuesFromLog } from "../ports/stateMachine.ts";
-import { CommitMonitor } from "./commitMonitor.ts";
-import { CoreDriver } from "./coreDriver.ts";
 import { DiskMonitor } from "./diskSpace.ts";
+import { CoreDriver } from "./driver/coreDriver.ts";
+import { MembershipWaiters, Waiters } from "./driver/waiters.ts";
+import { StandingDriver } from "./joinAndLeave/driver.ts";
+import { LocalMembership } from "./joinAndLeave/localMembership.ts";
 import { LeadershipTransfer } from "./leadership.ts";
-import { LocalMembership } from "./localMembership.ts";
 import { commandRefusal, coreOptions, resolveRaftOptions } from "./options.ts";
-import { PeerTraffic } from "./peerTraffic.ts";
+import { PeerTraffic } from "./peers/traffic.ts";
 import type {
   Applied,
   ChangeOptions,
@@ -53,16 +54,15 @@ import type {
   TransferResult,
   WaitOptions,
 } from "./raftNode.ts";
-import { Readiness } from "./readiness.ts";
-import { ReadProbe } from "./readProbe.ts";
 import { RecentWarnings } from "./recentWarnings.ts";
-import { requestRefusal } from "./requestRefusal.ts";
-import { RoleLogger } from "./roleLogger.ts";
 import { restoreMachine } from "./snapshot/coordinator.ts";
-import { StandingDriver } from "./standing/driver.ts";
 import { type RunningOptions, resolvePeers, type StartOptions } from "./startOptions.ts";
-import { localStatus } from "./status.ts";
-import { MembershipWaiters, Waiters } from "./waiters.ts";
+import { CommitMonitor } from "./status/commitMonitor.ts";
+import { Readiness } from "./status/readiness.ts";
+import { ReadProbe } from "./status/readProbe.ts";
+import { requestRefusal } from "./status/requestRefusal.ts";
+import { RoleLogger } from "./status/roleLogger.ts";
+import { localStatus } from "./status/status.ts";
 
 /**
  * Starts a node. Throws `INVALID_ARGUMENT` or `WRONG_DIRECTORY`.

@@ -2,7 +2,7 @@
 import { type Clock, invalidArgument, type Logger, type Random } from "@quorate/base";
 import { isNodeId, type MemberId, maxVoters, type NodeId } from "../core/index.ts";
 import type { LogStore, MachinePort, MemberRequests, PeerAddress, Transport } from "../ports/index.ts";
-import type { CoreObserver } from "./coreDriver.ts";
+import type { CoreObserver } from "./driver/coreDriver.ts";
 import type { Features } from "./features.ts";
 import type { RaftOptions, ResolvedRaftOptions } from "./options.ts";
 import type { LocalStatus } from "./raftNode.ts";

@@ -7,7 +7,7 @@
 import { type Logger, type Network, type Random, sleep, withTimeout } from "@quorate/base";
 import { defaultThresholds, hashState, type StoreThresholds } from "@quorate/kv/machine";
 import { assembleNode, loadMachines, type NodePorts, resolveAutopilot } from "@quorate/node/internal";
-import { startRaftOnly } from "@quorate/node/raftMachine";
+import { startRaftOnly } from "@quorate/node/raftAdapter";
 import {
   admission,
   type ConfigurationChange,

@@ -21,7 +21,7 @@ import {
   unchecked,
   withDefault,
 } from "@quorate/base/options";
-import type { StateMachine } from "@quorate/node/raftMachine";
+import type { StateMachine } from "@quorate/node/raftAdapter";
 import {
   cutAfter,
   type DefinitionUnderTest,

@@ -15,7 +15,7 @@ import {
   type RestoreContext,
   type SnapshotContext,
   type StateMachine,
-} from "@quorate/node/raftMachine";
+} from "@quorate/node/raftAdapter";
 import {
   errorMessage,
   type Files,

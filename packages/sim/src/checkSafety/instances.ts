@@ -5,7 +5,7 @@
 
 import { inspect } from "node:util";
 import { requireFunction } from "@quorate/base";
-import type { CommandEntry } from "@quorate/node/raftMachine";
+import type { CommandEntry } from "@quorate/node/raftAdapter";
 import { type AnyMachineUnderTest, type History, hashBytes, type World } from "@quorate/sim-cluster";
 import { withoutPrototypes } from "@quorate/sim-cluster/linearizability";
 import { Run } from "../nodejs/runtime/run.ts";

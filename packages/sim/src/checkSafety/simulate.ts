@@ -1,6 +1,6 @@
 /** Adds custom state machines to `simulate`. Their code needs the simulated Node.js for its timers and its I/O. */
 import { invalidArgument } from "@quorate/base";
-import { MachineAdapter } from "@quorate/node/raftMachine";
+import { MachineAdapter } from "@quorate/node/raftAdapter";
 import type { RaftOptions } from "@quorate/raft";
 import {
   type AnyMachineUnderTest,

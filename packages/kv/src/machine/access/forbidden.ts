@@ -12,7 +12,7 @@ import {
   nothingForbidden,
   type SessionState,
   type StoreState,
-} from "../state.ts";
+} from "../state/store.ts";
 import { isLimited, isPermitted, isWhollyForbidden } from "./permissions.ts";
 import { prefixesOf } from "./prefixes.ts";
 

@@ -15,7 +15,7 @@ import {
   textOfByteString,
   type User,
 } from "@quorate/protocol";
-import type { AccessState, ApplyContext, Handlers } from "../state.ts";
+import type { AccessState, ApplyContext, Handlers } from "../state/store.ts";
 
 const builtInRoles: readonly string[] = ["admin", "backup", "monitor"];
 

@@ -17,7 +17,13 @@ import {
   textOfByteString,
   type User,
 } from "@quorate/protocol";
-import { type AccessState, type Acquisition, grantOf, type SessionState, type StoreState } from "../state.ts";
+import {
+  type AccessState,
+  type Acquisition,
+  grantOf,
+  type SessionState,
+  type StoreState,
+} from "../state/store.ts";
 import { candidateFor, overlaps, prefixesOf } from "./prefixes.ts";
 
 /**

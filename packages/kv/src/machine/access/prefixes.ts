@@ -1,7 +1,7 @@
 /** Indexes the prefixes of a user's roles, so that a check does not take longer for a user with many permissions. */
 import { type ByteString, type KeyRange, recipeRoot, type User } from "@quorate/protocol";
 import { lowerBound } from "../orderedMap.ts";
-import type { AccessState } from "../state.ts";
+import type { AccessState } from "../state/store.ts";
 
 /**
  * Sorted lists in which no prefix starts with another. The prefixes of recipe keys have their own list, because a

@@ -3,9 +3,9 @@
  * gives the marker a TTL.
  */
 import { type ByteString, bytesOf, recipeKey } from "@quorate/protocol";
-import type { Write } from "../kv.ts";
+import type { Write } from "../keys/writes.ts";
 import type { PairRecord } from "../mvcc/pairRecord.ts";
-import type { StoreState } from "../state.ts";
+import type { StoreState } from "../state/store.ts";
 
 export type Marker = Omit<Write, "put">;
 

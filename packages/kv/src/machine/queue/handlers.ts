@@ -15,9 +15,9 @@ import {
   receivedBytes,
 } from "@quorate/protocol";
 import { responseRefusal } from "../exactlyOnce.ts";
-import { growthOf, removePair, writePair } from "../kv.ts";
-import { quotaRefusal } from "../limits.ts";
+import { growthOf, removePair, writePair } from "../keys/writes.ts";
 import type { MessageTimer } from "../mvcc/keyTimers.ts";
+import { quotaRefusal } from "../quota/limits.ts";
 import {
   bytesOfMessage,
   type Delivery,
@@ -31,8 +31,8 @@ import {
   replaceMessage,
   setPaused,
   sizeOf,
-} from "../queueState.ts";
-import { type ApplyContext, entryRevision, type Handlers } from "../state.ts";
+} from "../state/queues.ts";
+import { type ApplyContext, entryRevision, type Handlers } from "../state/store.ts";
 import { claimOf, markerOf, ownerOf } from "./deduplication.ts";
 import { keysOf, nextMessage, selectMessage, suspicionOf } from "./reads.ts";
 

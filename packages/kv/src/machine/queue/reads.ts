@@ -6,8 +6,14 @@ import {
   type MessageState,
   maxPageBytes,
 } from "@quorate/protocol";
-import { byDueRevision, bytesOfMessage, findMessage, type Message, type QueueState } from "../queueState.ts";
-import type { StoreState } from "../state.ts";
+import {
+  byDueRevision,
+  bytesOfMessage,
+  findMessage,
+  type Message,
+  type QueueState,
+} from "../state/queues.ts";
+import type { StoreState } from "../state/store.ts";
 import { markerOf, ownerOf } from "./deduplication.ts";
 
 type Store = Pick<StoreState, "queues">;

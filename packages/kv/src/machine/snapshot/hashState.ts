@@ -10,7 +10,7 @@ import { optional, type Sink } from "@quorate/base/pure";
 import { holdsForbidden } from "../access/forbidden.ts";
 import { combineDigest } from "../mvcc/digest.ts";
 import { changesAfter } from "../mvcc/history.ts";
-import type { StoreState } from "../state.ts";
+import type { StoreState } from "../state/store.ts";
 import { byNumber, sections, storedPair } from "./sections.ts";
 
 const optionalPair = optional(storedPair);

@@ -61,16 +61,16 @@ import {
   userField,
   versionFields,
 } from "@quorate/protocol";
-import { charge } from "../accounts.ts";
 import { storeResponse } from "../exactlyOnce.ts";
 import { hostedMachine } from "../hostedCommands.ts";
-import { type HostedMachine, type LoggedCommand, piecesOf, storeCommand } from "../hostedState.ts";
-import { countPair } from "../kv.ts";
-import { hasRoom, idleKey, isFree, leaseOf } from "../leaseWaiters.ts";
-import { countAcquisition, countDelay } from "../limits.ts";
+import { countPair } from "../keys/writes.ts";
+import { hasRoom, idleKey, isFree, leaseOf } from "../lease/waiters.ts";
 import { addChange, type Change, changeAt } from "../mvcc/history.ts";
 import { type KeyTimer, type MessageTimer, setKeyTimer } from "../mvcc/keyTimers.ts";
 import { type PairRecord, readRecord, writeRecord } from "../mvcc/pairRecord.ts";
+import { charge } from "../quota/accounts.ts";
+import { countAcquisition, countDelay } from "../quota/limits.ts";
+import { type HostedMachine, type LoggedCommand, piecesOf, storeCommand } from "../state/machines.ts";
 import {
   type Delivery,
   findMessage,
@@ -78,7 +78,7 @@ import {
   type Message,
   replaceMessage,
   setPaused,
-} from "../queueState.ts";
+} from "../state/queues.ts";
 import {
   type Acquisition,
   comesBefore,
@@ -86,7 +86,7 @@ import {
   type LeaseState,
   type SessionState,
   type StoreState,
-} from "../state.ts";
+} from "../state/store.ts";
 import { setVersion } from "../version.ts";
 
 /** One kind of record. A section without records is omitted, and that part of the state is restored as empty. */

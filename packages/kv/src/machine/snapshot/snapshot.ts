@@ -11,7 +11,7 @@
 
 import { ByteReader, ByteWriter, isBytes } from "@quorate/base/pure";
 import type { StoreThresholds } from "../mvcc/thresholds.ts";
-import { createStore, type StoreState } from "../state.ts";
+import { createStore, type StoreState } from "../state/store.ts";
 import { check, malformed, type Restoration, type Section, type SectionTable, sections } from "./sections.ts";
 
 /** The header never changes. A later cluster version adds sections and fields instead. */

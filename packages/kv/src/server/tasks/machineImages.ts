@@ -10,7 +10,7 @@ import { type Clock, type Logger, QuorateError } from "@quorate/base";
 import type { CommandOf, CommandResult } from "@quorate/protocol";
 import type { RaftNode } from "@quorate/raft";
 import { bytesIn, type Image, piecesOf } from "../../machine/index.ts";
-import { type MachineRun, maxOverdueBytes } from "../hosting/machineRun.ts";
+import { type MachineRun, maxOverdueBytes } from "../machines/machineRun.ts";
 import type { MachineHost } from "../stateMachine.ts";
 import { proposeOwn, type TermScope } from "./termScope.ts";
 

@@ -1,0 +1,15 @@
+import { checkService } from "@quorate/sim/property";
+import { describe } from "vitest";
+import { itWithSeeds } from "../harness/seeds.ts";
+import { recipes } from "./userCode/recipes.ts";
+import { lastingFaults, randomFaults } from "./userCode/scenario.ts";
+
+describe.each(Object.entries(recipes))("%s", (name, recipe) => {
+  itWithSeeds(`${name} survives random faults`, { count: 1 }, (seed) =>
+    checkService({ ...randomFaults(recipe), seed, runs: 3 }),
+  );
+
+  for (const [title, optionsOf] of lastingFaults(name, recipe)) {
+    itWithSeeds(`${name} survives ${title}`, { count: 1 }, (seed) => checkService(optionsOf(seed)));
+  }
+});
