@@ -1,10 +1,19 @@
-/** Formats metrics in the Prometheus text exposition format, version 0.0.4. */
+/** The Prometheus metrics of a client. */
 
-import type { Latencies } from "@quorate/base";
 import { invalidArgument, isRecord, showValue } from "@quorate/base";
 import type { ClusterMetrics } from "@quorate/client-base";
 import type { RequestMetrics } from "@quorate/protocol";
 import { requestKinds } from "@quorate/protocol";
+import {
+  counter,
+  gauge,
+  histogram,
+  histogramSamples,
+  labelled,
+  type Metric,
+  metricLines,
+  type Sample,
+} from "./exposition.ts";
 
 /** Returns the metrics in Prometheus text format 0.0.4, for your service's metrics endpoint. */
 export function prometheusText(metrics: ClusterMetrics): string {
@@ -34,9 +43,8 @@ export function metricsOf(metrics: ClusterMetrics): readonly Metric[] {
     counter("retries_total", "Request retries", perKind("retries")),
     counter("redirects_total", "NOT_LEADER responses received", perKind("redirects")),
     counter("request_failures_total", "Failed requests, by error code", labelled("code", failures)),
-    metric(
+    histogram(
       "request_duration_seconds",
-      "histogram",
       "Request duration, including retries",
       requestLatencySamples(requests),
     ),
@@ -49,7 +57,7 @@ export function metricsOf(metrics: ClusterMetrics): readonly Metric[] {
     gauge("overdue_work", "Work functions still running after their lease was lost", overdueWork.length),
     gauge("blocked_recipes", "Running recipes that cannot work, at most 100", metrics.blockedRecipes.length),
     ...recipeMetrics(metrics.recipes),
-  ];
+  ].map((metric) => ({ ...metric, name: `client_${metric.name}` }));
 }
 
 function recipeMetrics(recipes: ClusterMetrics["recipes"]): readonly Metric[] {
@@ -68,23 +76,6 @@ export function requestLatencySamples(requests: ClusterMetrics["requests"]): rea
   return requestKinds.flatMap((kind) =>
     histogramSamples({ count: requests[kind].completed, ...requests[kind].latency }, { kind }),
   );
-}
-
-export function histogramSamples(
-  { buckets, count, sumMs }: Latencies,
-  labels: Sample["labels"] = {},
-): Sample[] {
-  const bucket = (le: string, value: number): Sample => ({
-    suffix: "_bucket",
-    labels: { ...labels, le },
-    value,
-  });
-  return [
-    ...buckets.map(([boundMs, value]) => bucket(String(boundMs / 1_000), value)),
-    bucket("+Inf", count),
-    { suffix: "_sum", labels, value: sumMs / 1_000 },
-    { suffix: "_count", labels, value: count },
-  ];
 }
 
 function leaseMetrics({ held, acquired, jeopardies, ended }: ClusterMetrics["leases"]): readonly Metric[] {
@@ -111,68 +102,4 @@ function leaseMetrics({ held, acquired, jeopardies, ended }: ClusterMetrics["lea
       each("sinceProgressMs"),
     ),
   ];
-}
-
-type Values = number | readonly Sample[];
-
-function metric(name: string, kind: Metric["kind"], help: string, values: Values): Metric {
-  return {
-    name: `client_${name}`,
-    kind,
-    help,
-    samples: typeof values === "number" ? [{ value: values }] : values,
-  };
-}
-
-function counter(name: string, help: string, values: Values): Metric {
-  return metric(name, "counter", help, values);
-}
-
-function gauge(name: string, help: string, values: Values): Metric {
-  return metric(name, "gauge", help, values);
-}
-
-/** Returns one sample for each key, which becomes the value of `label`. */
-function labelled(
-  label: string,
-  values: Readonly<Record<string, number>>,
-  others: Sample["labels"] = {},
-): Sample[] {
-  return Object.entries(values).map(([key, value]) => ({ labels: { ...others, [label]: key }, value }));
-}
-
-export interface Sample {
-  readonly labels?: Readonly<Record<string, string>>;
-  readonly value: number;
-  /** Identifies which of a histogram's series this sample belongs to. */
-  readonly suffix?: "_bucket" | "_sum" | "_count";
-}
-
-export interface Metric {
-  /** The name without the `quorate_` prefix. */
-  readonly name: string;
-  readonly kind: "gauge" | "counter" | "histogram";
-  readonly help: string;
-  readonly samples: readonly Sample[];
-}
-
-export const metricsType = "text/plain; version=0.0.4; charset=utf-8";
-
-export function* metricLines(metrics: readonly Metric[]): Generator<string, void> {
-  for (const { name, kind, help, samples } of metrics) {
-    const full = name.startsWith("leader_election_") ? name : `quorate_${name}`;
-    yield `# HELP ${full} ${help}\n# TYPE ${full} ${kind}\n`;
-    for (const { labels = {}, value, suffix = "" } of samples) {
-      yield `${full}${suffix}${labelsText(labels)} ${value}\n`;
-    }
-  }
-}
-
-function labelsText(labels: Readonly<Record<string, string>>): string {
-  const parts = Object.entries(labels).map(([name, value]) => `${name}="${escaped(value)}"`);
-  return parts.length === 0 ? "" : `{${parts.join(",")}}`;
-}
-
-function escaped(value: string): string {
-  return value.replace(/\\/g, "\\\\").replace(/"/g, '\\"').replace(/\n/g, "\\n");
 }

@@ -3,7 +3,11 @@
 import { type Clock, type Notice, release, type Steps } from "@quorate/base";
 import {
   type ClusterMetrics,
+  counter,
+  gauge,
+  histogram,
   histogramSamples,
+  labelled,
   type Metric,
   metricLines,
   metricsOf,
@@ -136,12 +140,11 @@ export class NodeMetrics {
 
   #raft(status: LocalStatus): readonly Metric[] {
     return [
-      {
-        name: "raft_role",
-        kind: "gauge",
-        help: "1 for the current role of this node",
-        samples: roles.map((role) => ({ labels: { role }, value: Number(role === status.role) })),
-      },
+      gauge(
+        "raft_role",
+        "1 for the current role of this node",
+        roles.map((role) => ({ labels: { role }, value: Number(role === status.role) })),
+      ),
       gauge(
         "ready",
         "1 if this node is ready, as reported by /readyz",
@@ -149,12 +152,11 @@ export class NodeMetrics {
       ),
       warningMetric(this.#sources.node.status().warnings),
       gauge("raft_term", "Current Raft term", status.term),
-      {
-        name: "raft_has_leader",
-        kind: "gauge",
-        help: "1 if this node knows a leader (absent on a plain client)",
-        samples: status.standing === "client" ? [] : [{ value: Number(status.leader !== undefined) }],
-      },
+      gauge(
+        "raft_has_leader",
+        "1 if this node knows a leader (absent on a plain client)",
+        status.standing === "client" ? [] : Number(status.leader !== undefined),
+      ),
       gauge(
         "raft_recovering",
         "1 if this node lost acknowledged entries and cannot vote yet",
@@ -204,12 +206,7 @@ export class NodeMetrics {
     const eachMachine = (field: "imageBytes" | "commandBytes"): readonly Sample[] =>
       machines.map((machine) => ({ labels: { name: machine.name }, value: machine[field] }));
     return [
-      {
-        name: "build_info",
-        kind: "gauge",
-        help: "The release of this node",
-        samples: [{ labels: { release }, value: 1 }],
-      },
+      gauge("build_info", "The release of this node", [{ labels: { release }, value: 1 }]),
       gauge("cluster_version", "Cluster version on this node", host.store.version),
       gauge(
         "supported_cluster_version",
@@ -219,18 +216,16 @@ export class NodeMetrics {
       gauge("store_revision", "Store revision on this node", revision(host.store)),
       gauge("store_keys", "Keys in the store", host.store.pairs.size),
       gauge("store_sessions", "Sessions in the store", host.store.sessions.size),
-      {
-        name: "machine_image_bytes",
-        kind: "gauge",
-        help: "Size of a machine's state when it was last saved",
-        samples: eachMachine("imageBytes"),
-      },
-      {
-        name: "machine_command_bytes",
-        kind: "gauge",
-        help: "Size of a machine's commands since its state was saved",
-        samples: eachMachine("commandBytes"),
-      },
+      gauge(
+        "machine_image_bytes",
+        "Size of a machine's state when it was last saved",
+        eachMachine("imageBytes"),
+      ),
+      gauge(
+        "machine_command_bytes",
+        "Size of a machine's commands since its state was saved",
+        eachMachine("commandBytes"),
+      ),
       counter("sessions_expired_total", "Session expiries applied by this process", server.sessionsExpired),
       gauge("server_connections", "Open client connections", server.connections),
       gauge("server_requests_in_flight", "Client requests in flight", server.requestsInFlight),
@@ -245,18 +240,12 @@ export class NodeMetrics {
     const eachLimit = (field: "used" | "ratio"): readonly Sample[] =>
       shared.map((usage) => ({ labels: { limit: usage.name }, value: usage[field] }));
     return [
-      {
-        name: "limit_used",
-        kind: "gauge",
-        help: "How much all clients hold of a shared limit",
-        samples: eachLimit("used"),
-      },
-      {
-        name: "limit_usage_ratio",
-        kind: "gauge",
-        help: "The used part of a shared limit or of one user's share, whichever is larger",
-        samples: eachLimit("ratio"),
-      },
+      gauge("limit_used", "How much all clients hold of a shared limit", eachLimit("used")),
+      gauge(
+        "limit_usage_ratio",
+        "The used part of a shared limit or of one user's share, whichever is larger",
+        eachLimit("ratio"),
+      ),
       gauge("store_used_bytes", "Bytes that count towards the quota", bytes + leaseBytes),
       gauge("store_quota_bytes", "The quota of the store", limits.quotaBytes),
       gauge(
@@ -265,28 +254,22 @@ export class NodeMetrics {
         neededMemoryBytes(limits.quotaBytes),
       ),
       gauge("memory_limit_bytes", "The memory of this node's container or host", memoryLimitBytes()),
-      {
-        name: "server_request_duration_seconds",
-        kind: "histogram",
-        help: "Duration of the client requests that this node served",
-        samples: requestLatencySamples(server.requestCounts.read()),
-      },
-      {
-        name: "server_request_failures_total",
-        kind: "counter",
-        help: "Client requests that failed on this node or were redirected, by error code",
-        // Report `TIMED_OUT` even while its count is 0, so that a query for the failure rate always has a result.
-        samples: Object.entries({ TIMED_OUT: 0, ...server.requestCounts.failures }).map(([code, value]) => ({
-          labels: { code },
-          value,
-        })),
-      },
-      {
-        name: "disk_write_duration_seconds",
-        kind: "histogram",
-        help: "Duration of log writes, including their syncs",
-        samples: histogramSamples(raft.logWrites()),
-      },
+      histogram(
+        "server_request_duration_seconds",
+        "Duration of the client requests that this node served",
+        requestLatencySamples(server.requestCounts.read()),
+      ),
+      // Report `TIMED_OUT` even while its count is 0, so that a query for the failure rate always has a result.
+      counter(
+        "server_request_failures_total",
+        "Client requests that failed on this node or were redirected, by error code",
+        labelled("code", { TIMED_OUT: 0, ...server.requestCounts.failures }),
+      ),
+      histogram(
+        "disk_write_duration_seconds",
+        "Duration of log writes, including their syncs",
+        histogramSamples(raft.logWrites()),
+      ),
     ];
   }
 
@@ -306,12 +289,11 @@ export class NodeMetrics {
       rates.push({ labels, value: queue.ackedPerMinute / 60 });
       yield;
     }
-    const kind = "gauge";
     return [
-      { name: "queue_messages", kind, help: "Messages in a queue that is in use", samples: messages },
-      { name: "queue_oldest_ready_seconds", kind, help: "Age of the oldest ready message", samples: ages },
-      { name: "queue_workers", kind, help: "Clients that received in the last minute", samples: workers },
-      { name: "queue_ack_rate", kind, help: "Acks per second, averaged over a minute", samples: rates },
+      gauge("queue_messages", "Messages in a queue that is in use", messages),
+      gauge("queue_oldest_ready_seconds", "Age of the oldest ready message", ages),
+      gauge("queue_workers", "Clients that received in the last minute", workers),
+      gauge("queue_ack_rate", "Acks per second, averaged over a minute", rates),
     ];
   }
 
@@ -333,45 +315,39 @@ export class NodeMetrics {
       leases.map((lease) => ({ labels: { name: lease.name }, value: value(lease) }));
     return [
       gauge("store_leases", "Lease names in the store", host.store.leases.size),
-      {
-        name: "lease_ends_total",
-        kind: "counter",
-        help: "Lease grants that ended, as seen by this process, by reason",
-        samples: [...server.grantsEnded].map(([end, value]) => ({ labels: { end }, value })),
-      },
-      {
-        name: "lease_flapping",
-        kind: "gauge",
-        help: "1 for each lease that is lost repeatedly (leader only)",
-        samples: flapping.map((name) => ({ labels: { name: textOfByteString(name) }, value: 1 })),
-      },
-      {
-        name: "leader_election_master_status",
-        kind: "gauge",
-        help: "1 if the lease is held, by lease name and holder",
-        samples: leases.map(({ name, holder, state }) => ({
+      counter(
+        "lease_ends_total",
+        "Lease grants that ended, as seen by this process, by reason",
+        labelled("end", Object.fromEntries(server.grantsEnded)),
+      ),
+      gauge(
+        "lease_flapping",
+        "1 for each lease that is lost repeatedly (leader only)",
+        flapping.map((name) => ({ labels: { name: textOfByteString(name) }, value: 1 })),
+      ),
+      gauge(
+        "leader_election_master_status",
+        "1 if the lease is held, by lease name and holder",
+        leases.map(({ name, holder, state }) => ({
           labels: { name, holder: textOfByteString(holder) },
           value: Number(state === "held" || state === "ending"),
         })),
-      },
-      {
-        name: "lease_term",
-        kind: "gauge",
-        help: "Fencing token of the last grant",
-        samples: each(({ term }) => term),
-      },
-      {
-        name: "lease_waiters",
-        kind: "gauge",
-        help: "Number of waiters for the lease",
-        samples: each(({ waiting }) => waiting),
-      },
-      {
-        name: "lease_transitions_total",
-        kind: "counter",
-        help: "Number of times the lease was granted",
-        samples: each(({ transitions }) => transitions),
-      },
+      ),
+      gauge(
+        "lease_term",
+        "Fencing token of the last grant",
+        each(({ term }) => term),
+      ),
+      gauge(
+        "lease_waiters",
+        "Number of waiters for the lease",
+        each(({ waiting }) => waiting),
+      ),
+      counter(
+        "lease_transitions_total",
+        "Number of times the lease was granted",
+        each(({ transitions }) => transitions),
+      ),
     ];
   }
 }
@@ -394,40 +370,37 @@ function* exportedLeases({ leases }: StoreState, wallMs: number) {
 
 function warningMetric(warnings: readonly Notice[]): Metric {
   const codes = new Set(warnings.map(({ code }) => code));
-  return {
-    name: "warning",
-    kind: "gauge",
-    help: "1 for each code among the current warnings of this node",
-    samples: [...codes].map((code) => ({ labels: { code }, value: 1 })),
-  };
+  return gauge(
+    "warning",
+    "1 for each code among the current warnings of this node",
+    [...codes].map((code) => ({ labels: { code }, value: 1 })),
+  );
 }
 
 function peers({ peers: list }: LocalStatus): readonly Metric[] {
   const each = (value: (peer: (typeof list)[number]) => number): readonly Sample[] =>
     list.map((peer) => ({ labels: { peer: nodeIdOf(peer.member) }, value: value(peer) }));
   return [
-    {
-      name: "raft_peer_connected",
-      kind: "gauge",
-      help: "1 if the peer is connected",
-      samples: each((peer) => Number(peer.connected)),
-    },
-    {
-      name: "raft_peer_match_index",
-      kind: "gauge",
-      help: "Highest index known to be replicated on the peer (0 unless this node is the leader)",
-      samples: each((peer) => peer.matchIndex ?? 0),
-    },
+    gauge(
+      "raft_peer_connected",
+      "1 if the peer is connected",
+      each((peer) => Number(peer.connected)),
+    ),
+    gauge(
+      "raft_peer_match_index",
+      "Highest index known to be replicated on the peer (0 unless this node is the leader)",
+      each((peer) => peer.matchIndex ?? 0),
+    ),
   ];
 }
 
 /** A node without a disk has no samples. */
 function diskSpace({ disk }: LocalStatus): readonly Metric[] {
   return [
-    gauge("disk_free_bytes", "Free space on the file system of the data directory", disk?.freeBytes ?? 0),
-    gauge("disk_size_bytes", "Size of the file system of the data directory", disk?.sizeBytes ?? 0),
-    gauge("disk_needed_bytes", "Free space below which the cluster refuses growth", disk?.neededBytes ?? 0),
-  ].map((metric) => (disk === undefined ? { ...metric, samples: [] } : metric));
+    gauge("disk_free_bytes", "Free space on the file system of the data directory", disk?.freeBytes ?? []),
+    gauge("disk_size_bytes", "Size of the file system of the data directory", disk?.sizeBytes ?? []),
+    gauge("disk_needed_bytes", "Free space below which the cluster refuses growth", disk?.neededBytes ?? []),
+  ];
 }
 
 function delays(monitor: DelayMonitor | undefined): readonly Metric[] {
@@ -448,22 +421,13 @@ function delays(monitor: DelayMonitor | undefined): readonly Metric[] {
 
 function credentials(status: CredentialStatus | undefined): readonly Metric[] {
   return [
-    {
-      name: "certificate_expiry_timestamp_seconds",
-      kind: "gauge",
-      help: "Unix time at which the node's certificate or a trusted authority expires",
-      samples: (status?.certificates ?? []).map(({ kind, fingerprint, expiresAtMs }) => ({
+    gauge(
+      "certificate_expiry_timestamp_seconds",
+      "Unix time at which the node's certificate or a trusted authority expires",
+      (status?.certificates ?? []).map(({ kind, fingerprint, expiresAtMs }) => ({
         labels: { certificate: kind, fingerprint },
         value: expiresAtMs / 1_000,
       })),
-    },
+    ),
   ];
-}
-
-function gauge(name: string, help: string, value: number): Metric {
-  return { name, kind: "gauge", help, samples: [{ value }] };
-}
-
-function counter(name: string, help: string, value: number): Metric {
-  return { name, kind: "counter", help, samples: [{ value }] };
 }

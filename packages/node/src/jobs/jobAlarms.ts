@@ -4,7 +4,7 @@
  */
 
 import { type Clock, propertiesOf, type Steps, shellArguments, showTime } from "@quorate/base";
-import { describeWait, type Metric } from "@quorate/client/internal";
+import { describeWait, gauge, type Metric } from "@quorate/client/internal";
 import type { Guard, MachineHost } from "@quorate/kv";
 import { countBehindDead, listPairs, peekMessages, type StoreState } from "@quorate/kv/machine";
 import {
@@ -323,13 +323,12 @@ export class AlarmScan {
 export function alarmMetric(alarms: readonly Alarm[]): Metric {
   // Several shards of one set can fail, and Prometheus rejects duplicate series.
   const distinct = new Map(alarms.map((alarm) => [`${alarm.kind} ${alarm.problem} ${alarm.name}`, alarm]));
-  return {
-    name: "job_alarm",
-    kind: "gauge",
-    help: "1 for each job that is failing, overdue, ahead, slow or waiting, or has dead letters or an old backlog",
-    samples: [...distinct.values()].map(({ kind, name, problem }) => ({
+  return gauge(
+    "job_alarm",
+    "1 for each job that is failing, overdue, ahead, slow or waiting, or has dead letters or an old backlog",
+    [...distinct.values()].map(({ kind, name, problem }) => ({
       labels: { kind, name, problem },
       value: 1,
     })),
-  };
+  );
 }

@@ -2,8 +2,10 @@
  * Metrics for the stored state of schedules. The nodes export these metrics, so that an alert can fire even if all
  * application replicas that could run a schedule are down.
  */
+
 import type { Steps } from "@quorate/base";
 import type { Metric } from "@quorate/client/internal";
+import { counter, gauge } from "@quorate/client/internal";
 import { listPairs, type StoreState } from "@quorate/kv/machine";
 import {
   isScheduleState,
@@ -54,15 +56,15 @@ export function scheduleMetrics(schedules: readonly Schedule[]): readonly Metric
     metric: string,
     help: string,
     read: (state: ScheduleState, isPaused: boolean) => number | null,
-  ): Metric => ({
-    name: `schedule_${metric}_timestamp_seconds`,
-    kind: "gauge",
-    help,
-    samples: schedules.flatMap(({ name, state, isPaused }) => {
-      const timeMs = read(state, isPaused);
-      return timeMs === null ? [] : [{ labels: { name }, value: timeMs / 1_000 }];
-    }),
-  });
+  ): Metric =>
+    gauge(
+      `schedule_${metric}_timestamp_seconds`,
+      help,
+      schedules.flatMap(({ name, state, isPaused }) => {
+        const timeMs = read(state, isPaused);
+        return timeMs === null ? [] : [{ labels: { name }, value: timeMs / 1_000 }];
+      }),
+    );
   return [
     timestamp(
       "next_run",
@@ -75,13 +77,12 @@ export function scheduleMetrics(schedules: readonly Schedule[]): readonly Metric
       ({ active }) => active[0]?.scheduledMs ?? null,
     ),
     timestamp("last_completed", "Time at which a run was last completed", (state) => state.lastCompletedMs),
-    {
-      name: "schedule_runs_total",
-      kind: "counter",
-      help: "Results recorded in the history of a schedule",
-      samples: schedules.flatMap(({ name, state }) =>
+    counter(
+      "schedule_runs_total",
+      "Results recorded in the history of a schedule",
+      schedules.flatMap(({ name, state }) =>
         runStatuses.map((status) => ({ labels: { name, status }, value: state.totals[status] })),
       ),
-    },
+    ),
   ];
 }
