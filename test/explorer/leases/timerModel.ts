@@ -98,7 +98,7 @@ export class TimerModel {
         lastSeenMs: (session) => lastSeenMs[this.#stores.sessions.indexOf(session)]!,
       },
       { claimWindowMs, retryMs: 1_000_000_000 },
-      new TermScope(leaderTerm, clock),
+      new TermScope(leaderTerm),
     );
     if (armed === undefined) return "no timer";
     nowMs = tick * tickMs;

@@ -40,7 +40,7 @@ afterEach(() => {
 
 function lead(term: number): void {
   scope?.abort();
-  scope = new TermScope(term, clock);
+  scope = new TermScope(term);
   leaseTimers = new LeaseTimers(
     { node, clock, logger: silentLogger, store: host.store, lastSeenMs: () => lastSeenMs },
     { claimWindowMs, retryMs: 200 },

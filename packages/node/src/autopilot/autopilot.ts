@@ -6,8 +6,8 @@
  * a member for dead.
  */
 
-import { type Logger, type Notice, QuorateError, sleep } from "@quorate/base";
-import { type TermScope, targetVoters } from "@quorate/kv";
+import { type AbortScope, type Logger, type Notice, QuorateError, sleep, Timer } from "@quorate/base";
+import { targetVoters } from "@quorate/kv";
 import { warningOf } from "@quorate/protocol";
 import {
   type Configuration,
@@ -85,7 +85,7 @@ export class Autopilot {
   readonly risk: QuorumRisk;
   readonly #ports: AutopilotPorts;
   readonly #options: LeaderOptions;
-  readonly #scope: Pick<TermScope, "after">;
+  readonly #timer: Timer;
   /**
    * The ids in the `peers` option, sorted so that `app-2` comes before `app-10`. The first ids are preferred as voters,
    * because scaling down a deployment removes the replicas with the last ids.
@@ -99,10 +99,10 @@ export class Autopilot {
   /** The number of checks since a member last announced its stop, or since a node was last admitted. */
   #quietChecks = 0;
 
-  constructor(ports: AutopilotPorts, options: LeaderOptions, scope: Pick<TermScope, "after">) {
+  constructor(ports: AutopilotPorts, options: LeaderOptions, scope: AbortScope) {
     this.#ports = ports;
     this.#options = options;
-    this.#scope = scope;
+    this.#timer = new Timer(ports.clock, scope);
     this.evictions = new Evictions(ports, nodeIdOf(ports.node.status().member));
     this.risk = new QuorumRisk({
       status: () => ports.node.status(),
@@ -199,7 +199,7 @@ export class Autopilot {
   #check(): void {
     const { node, logger } = this.#ports;
     const { autopilot, electionTimeoutMaxMs } = this.#options;
-    this.#scope.after(electionTimeoutMaxMs, () => this.#check());
+    this.#timer.set(electionTimeoutMaxMs, () => this.#check());
     const status = node.status();
     this.#sample(status);
     this.#quietChecks += 1;

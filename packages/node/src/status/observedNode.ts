@@ -1,6 +1,6 @@
 /** Starts a Raft node that publishes its status, and logs its warnings. */
 
-import { type Cancel, callGuarded, guardLogger } from "@quorate/base";
+import { callGuarded, guardLogger, Timer } from "@quorate/base";
 import { type RaftNode, type StartOptions, startNode } from "@quorate/raft";
 import { ObservableStatus, worded } from "./observable.ts";
 import { WarningLog } from "./warningLog.ts";
@@ -21,26 +21,24 @@ export function startObserved<Result>(
   const raft = startNode({ ...options, statusChanged: (change) => status.publish(change) });
   const logger = guardLogger(options.logger);
   const log = new WarningLog(clock, logger);
-  let cancelTimer: Cancel | undefined;
+  const timer = new Timer(clock);
   const refresh = (): void =>
     callGuarded(
       () => status.publish("time"),
       (err) => logger.error({ err }, "Cannot read the status of this node."),
     );
-  const refreshAfter = (delayMs: number): void => {
-    cancelTimer?.();
-    cancelTimer = clock.after(delayMs, () => {
+  const refreshAfter = (delayMs: number): void =>
+    timer.set(delayMs, () => {
       refreshAfter(intervalMs);
       refresh();
     });
-  };
   const stopObserving = status.observe((change) => {
     if (change === "time") log.update(status.current().warnings);
     // The warning that explains the change may not last for a whole interval.
     if (change === "readiness") refreshAfter(0);
   });
   const stop = (): void => {
-    cancelTimer?.();
+    timer.stop();
     // A new warning may explain why the node has stopped.
     refresh();
     stopObserving();

@@ -3,7 +3,15 @@
  * deadline is measured from the time at which the request was sent.
  */
 
-import { afterEffect, type Cancel, errorCode, invalidArgument, onAbort, QuorateError } from "@quorate/base";
+import {
+  afterEffect,
+  type Cancel,
+  errorCode,
+  invalidArgument,
+  onAbort,
+  QuorateError,
+  Timer,
+} from "@quorate/base";
 import { parseValue } from "@quorate/base/options";
 import type { LeaseCheck, LossReason, RequestOptions } from "@quorate/client-base";
 import { allowanceMs, decodeValue, LeaseLostError, StaleTermError } from "@quorate/client-base/internal";
@@ -59,11 +67,12 @@ export class Delivery<Body> implements QueueMessage<Body> {
   #deadlineMs = 0;
   #extensions = 0;
   #latestExtension: Promise<void> | undefined;
-  #cancelTimer: Cancel = () => {};
+  readonly #timer: Timer;
   #settledAs: Answer | undefined;
   #mayBeSettled = false;
 
   constructor(queue: QueueContext, message: ReceivedMessage, receipt: Receipt) {
+    this.#timer = new Timer(queue.clock);
     this.id = formatMessageId(message.id);
     this.body = decodeValue(message) as Body;
     this.deduplicationId = message.deduplicationId && textOfByteString(message.deduplicationId);
@@ -264,14 +273,13 @@ export class Delivery<Body> implements QueueMessage<Body> {
   #setDeadline(deadlineMs: number): void {
     const { clock } = this.#queue;
     this.#deadlineMs = deadlineMs;
-    this.#cancelTimer();
-    this.#cancelTimer = clock.after(Math.max(0, deadlineMs - clock.bootMs()), () => this.#end("expired"));
+    this.#timer.set(Math.max(0, deadlineMs - clock.bootMs()), () => this.#end("expired"));
   }
 
   #end(reason: keyof typeof endMessages): void {
     if (this.#endReason !== undefined) return;
     this.#endReason = reason;
-    this.#cancelTimer();
+    this.#timer.clear();
     for (const cleanup of this.#cleanups) cleanup?.();
     if (reason === "expired") this.#queue.meter.count("timed_out");
     this.#abortIfEnded();

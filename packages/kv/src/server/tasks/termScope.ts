@@ -1,6 +1,6 @@
 /** What the tasks of a leader share. Each task is created for one Raft term, and ends with that term's scope. */
 
-import { AbortScope, type Cancel, type Clock, type Logger, QuorateError } from "@quorate/base";
+import { AbortScope, type Logger, QuorateError } from "@quorate/base";
 import { type Command, type CommandResult, encodeProposal } from "@quorate/protocol";
 import type { RaftNode, ReadPoint } from "@quorate/raft";
 import type { ProposalOutcome } from "./sessionTracker.ts";
@@ -8,25 +8,10 @@ import type { ProposalOutcome } from "./sessionTracker.ts";
 /** Ends when this node no longer leads in the Raft term `leaderTerm`. */
 export class TermScope extends AbortScope {
   readonly leaderTerm: number;
-  readonly #clock: Pick<Clock, "after">;
 
-  constructor(leaderTerm: number, clock: Pick<Clock, "after">) {
+  constructor(leaderTerm: number) {
     super();
     this.leaderTerm = leaderTerm;
-    this.#clock = clock;
-  }
-
-  /** Like `Clock.after`, but the timer is cancelled when the term ends. */
-  after(delayMs: number, fn: () => void): Cancel {
-    const cancel = this.#clock.after(delayMs, () => {
-      unlink();
-      fn();
-    });
-    const unlink = this.onEnd(cancel);
-    return () => {
-      unlink();
-      cancel();
-    };
   }
 }
 
