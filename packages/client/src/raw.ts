@@ -16,11 +16,13 @@ import {
 } from "@quorate/protocol";
 import { query, type RequestPorts } from "./rpc/retry.ts";
 import type { Router } from "./rpc/router.ts";
-import { errorOfResult, execute, type Writer } from "./session/writer.ts";
+import { type Executed, execute, expectResult, type Writer } from "./session/writer.ts";
 
 /** Methods that send raw commands and requests. */
 export interface RawMethods {
   execute(command: Command): Promise<CommandResult>;
+  /** Like `execute`, for a caller that must tell whether a refused command may have taken effect. */
+  attempt(command: Command): Promise<Executed>;
   /** The request must be safe to repeat. */
   request<Kind extends RequestBody["kind"]>(body: RequestOf<Kind>): Promise<ResponseTo<Kind>>;
   /** Resolves with undefined if the node does not respond. Never rejects. */
@@ -30,8 +32,10 @@ export interface RawMethods {
 }
 
 export function rawMethods(ports: RequestPorts, router: Router, writer: Writer): RawMethods {
+  const attempt = (command: Command): Promise<Executed> => execute({ ...ports, writer }, command, {});
   return {
-    execute: async (command) => (await execute({ ...ports, writer }, command, {})).result,
+    execute: async (command) => (await attempt(command)).result,
+    attempt,
     request: async (body) => (await query(ports, body, {}, { effect: "none" })).body,
     async status(endpoint) {
       const response = await router.fetchStatus(endpoint);
@@ -55,9 +59,8 @@ export async function listQueues(raw: RawMethods, prefix: string, limit: number)
 export async function deleteDeadLetter(raw: RawMethods, queue: string, id: string): Promise<boolean> {
   if (!isMessageId(id)) throw invalidArgument(`${showValue(id)} is not a message id.`);
   const range = { name: keyBytes(queue, "queue name"), from: Number(id), to: Number(id) };
-  const result = await raw.execute({ kind: "purgeMessages", state: "dead", ...range });
-  if (result.kind !== "messagesChanged") throw errorOfResult(result, false);
-  return result.count > 0;
+  const purged = await raw.attempt({ kind: "purgeMessages", state: "dead", ...range });
+  return expectResult(purged, "messagesChanged").count > 0;
 }
 
 /** Describes the alarms of the jobs that the user may see. Each request lets the leader check more jobs. */

@@ -8,8 +8,8 @@ import type {
   CommandResult,
   JobState,
   QueueRequest,
-  RequestBody,
-  ResponseBody,
+  RequestOf,
+  ResponseTo,
 } from "@quorate/protocol";
 
 export interface RecipeHost {
@@ -49,11 +49,10 @@ export interface QueueRequests {
     options: FencedOptions & { readonly clusterId?: string | undefined },
   ): Promise<Extract<CommandResult, { kind: Kind }> & { readonly clusterId: string }>;
   /** Sends a read or a long poll to the leader. `awaitMessages` is sent for the client's session. */
-  request<Kind extends ResponseBody["kind"]>(
-    body: QueueRequest | Extract<RequestBody, { kind: "usage" }>,
-    expected: Kind,
+  request<Kind extends QueueRequest["kind"] | "usage">(
+    body: RequestOf<Kind>,
     options: RequestOptions,
-  ): Promise<Extract<ResponseBody, { kind: Kind }>>;
+  ): Promise<ResponseTo<Kind>>;
   /** Throws `INVALID_ARGUMENT` if the client was created with `session: false`. */
   requireSession(): void;
 }

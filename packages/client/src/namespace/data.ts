@@ -32,8 +32,7 @@ export function namespaceData(ports: Ports): NamespaceData {
   return (prefix) => ({
     async usage(options = {}) {
       const request = { kind: "usage", prefix: keyBytes(prefix, "namespace prefix") } as const;
-      return (await ports.kv.queues.request(request, "usage", checkOptions("namespace.usage", options)))
-        .bytes;
+      return (await ports.kv.queues.request(request, checkOptions("namespace.usage", options))).bytes;
     },
     remove: (options) =>
       ports.kv.write("namespace.remove", options, (request) => remove(ports, prefix, request)),
@@ -78,7 +77,7 @@ async function* queuePages(
   if (prefix.length > maxQueueNameBytes || prefix.includes(recipeSeparator)) return;
   for (let from = "", more = true; more; ) {
     const request = { kind: "listQueues", prefix, from, limit: queuesPerPage } as const;
-    const page = await kv.queues.request(request, "queues", options);
+    const page = await kv.queues.request(request, options);
     yield page.queues;
     from = keyAfter(page.queues.at(-1)?.name ?? "");
     more = page.more;

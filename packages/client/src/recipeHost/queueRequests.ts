@@ -5,7 +5,7 @@ import { type Command, type CommandResult, textOfByteString } from "@quorate/pro
 import type { QueueRequests } from "@quorate/recipes/internal";
 import { executeFenced, type WritePorts } from "../lease/fencedCalls.ts";
 import { type CallContext, callOptions } from "../rpc/context.ts";
-import { query, unexpectedResponse } from "../rpc/retry.ts";
+import { query } from "../rpc/retry.ts";
 import type { SessionWriter } from "../session/sessionWriter.ts";
 import { errorOfResult } from "../session/writer.ts";
 
@@ -25,14 +25,12 @@ export function queueRequests(ports: WritePorts, sessions: SessionWriter | undef
       if (result.kind === expected) return { clusterId, ...result } as never;
       throw fullError(command, result) ?? errorOfResult(result, earlierUnanswered);
     },
-    async request(request, expected, options) {
-      const { body } = await (request.kind === "awaitMessages"
-        ? calls.wait(callOptions(options, requestTimeoutMs), async (context) =>
-            retrier.call({ ...request, session: await sessionId(context) }, context),
-          )
-        : query(ports, request, options));
-      if (body.kind === expected) return body as never;
-      throw unexpectedResponse(request.kind, body);
+    async request(request, options) {
+      if (request.kind !== "awaitMessages") return (await query(ports, request, options)).body;
+      return calls.wait(callOptions(options, requestTimeoutMs), async (context) => {
+        const poll: typeof request = { ...request, session: await sessionId(context) };
+        return (await retrier.call(poll, context)).body;
+      });
     },
   };
 }

@@ -228,7 +228,7 @@ async function get<Body>(
   request: RequestOptions,
 ): Promise<MessageInfo<Body> | undefined> {
   const query = { kind: "peekMessages", name, select: parseSelector("get", message) } as const;
-  const [report] = (await requests.request(query, "messages", request)).messages;
+  const [report] = (await requests.request(query, request)).messages;
   return report && infoOf(report);
 }
 
@@ -251,7 +251,7 @@ async function stats(
   { requests, nameBytes, meter }: QueueContext,
   request: RequestOptions,
 ): Promise<QueueStats> {
-  const [report] = (await requests.request({ kind: "getQueue", name: nameBytes }, "queues", request)).queues;
+  const [report] = (await requests.request({ kind: "getQueue", name: nameBytes }, request)).queues;
   if (report === undefined) throw new QuorateError("PROTOCOL_MISMATCH", "The response describes no queue.");
   const { name: _, lastError, ...counts } = report;
   for (const state of ["ready", "heldBack", "delayed", "dead"] as const) meter.set(state, counts[state]);
@@ -267,7 +267,7 @@ async function peek<Body>(
   const size = new ListSize<MessageReport>("Pass a smaller limit.", ({ value }) => value.length);
   const items = await collect<MessageReport>(options.limit ?? Infinity, async (last, limit) => {
     const select = { kind: "state", state, from: last === undefined ? 0 : last.id + 1, limit } as const;
-    const page = await requests.request({ kind: "peekMessages", name, select }, "messages", request());
+    const page = await requests.request({ kind: "peekMessages", name, select }, request());
     size.add(page.messages);
     return { items: page.messages, more: page.more };
   });

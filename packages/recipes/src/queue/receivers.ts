@@ -238,11 +238,7 @@ export class Receivers {
     const { signal } = this.#polling;
     try {
       const options = { signal, timeoutMs: pollTimeoutMs };
-      const { isTurn, ticket } = await requests.request(
-        { ...poll, max: this.#wanted(first) },
-        "queueTurn",
-        options,
-      );
+      const { isTurn, ticket } = await requests.request({ ...poll, max: this.#wanted(first) }, options);
       this.#ticket = ticket;
       this.#reportStall(undefined);
       if (isTurn) meter.count("woken");
@@ -258,7 +254,7 @@ export class Receivers {
       this.#polling = undefined;
       // The leader would otherwise offer a message to this client, and keep it from the others for a moment.
       if (signal.aborted) {
-        requests.request({ ...poll, max: 0 }, "queueTurn", { timeoutMs: leaveTimeoutMs }).catch((error) => {
+        requests.request({ ...poll, max: 0 }, { timeoutMs: leaveTimeoutMs }).catch((error) => {
           logger.debug({ err: error }, "Failed to stop waiting for a message.");
         });
       }
