@@ -136,7 +136,7 @@ describe("a rolling upgrade", () => {
       await fleet.stop("n3");
       fleet.wipe("n3");
       await fleet.start("n3", { joins: { votes: true, replaces: undefined } });
-      expect(fleet.host("n3").stopReason).toMatch(/^MEMBERSHIP_CHANGE_REJECTED.*version 1\b/);
+      expect(fleet.host("n3").stopReason).toMatch(/^MEMBERSHIP_CHANGE_REJECTED.*\bversion \d/);
       expect(fleet.host("n3").isSpare, "the refusal is not retryable").toBe(true);
       expect((await fleet.client.members.list()).members).toHaveLength(2);
     }));

@@ -49,10 +49,13 @@ const patch: readonly Edit[] = [
 
   // A new warning.
   ["base/src/pure/codes.ts", "warningCodes = [", '$& "NO_BANNER",'],
+  ["base/src/pure/conditions.ts", "interface WarningFacts {", "$& NO_BANNER: unknown;"],
+  ["protocol/src/statusTexts.ts", "  ROLLED_BACK: quote,", '$& NO_BANNER: () => "No banner is set.",'],
+  ["kv/src/server/server.ts", /^import/m, 'import { warningOf as worded } from "@quorate/protocol";\n$&'],
   [
-    "kv/src/server/handlers/dispatch.ts",
-    '...notices("QUOTA_LOW"',
-    '...notices("NO_BANNER", host.store.banner === "" ? "No banner is set." : undefined), $&',
+    "kv/src/server/server.ts",
+    "quotaWarning(host.store),",
+    'host.store.banner === "" ? worded({ code: "NO_BANNER" }) : undefined, $&',
   ],
 
   // New state.

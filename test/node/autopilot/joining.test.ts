@@ -57,11 +57,11 @@ describe("a wiped node", () => {
     cluster.start(follower);
     await sim.runFor(simulation, 200);
     const status = (): string => JSON.stringify(follower.running!.raft.status());
-    expect(status()).toContain("refused this node");
+    expect(status()).toContain("REFUSED_BY_PEER");
     const by = { id: follower.member!.member, address: follower.address };
     changeMembers(cluster, leader, [{ kind: "replace", id, by }]);
     await sim.runFor(simulation, 1_000);
-    expect(status()).not.toContain("refused this node");
+    expect(status()).not.toContain("REFUSED_BY_PEER");
   });
 });
 

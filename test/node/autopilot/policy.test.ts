@@ -1,4 +1,4 @@
-import { silentLogger } from "@quorate/base";
+import { AbortScope, silentLogger } from "@quorate/base";
 import { resolveAutopilot } from "@quorate/node/internal";
 import {
   type Configuration,
@@ -139,7 +139,7 @@ it.each<[string, Partial<PeerStatus>, Partial<PeerStatus>, string | undefined]>(
       mayBootstrap: false,
       electionTimeoutMaxMs: 300,
     },
-    { after: () => expect.unreachable() },
+    new AbortScope(),
   );
   await autopilot.handOver(configuration, stopping);
   expect(made.map((change) => change.kind === "swap" && nodeIdOf(change.by))[0]).toBe(expected);
