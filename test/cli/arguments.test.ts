@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { nameOf } from "../../packages/cli/src/commandSpec.ts";
+import { type CommandSpec, nameOf } from "../../packages/cli/src/commandSpec.ts";
 import { completionScript } from "../../packages/cli/src/commands/completion.ts";
 import { connectionOptions } from "../../packages/cli/src/commands/connection.ts";
 import { UsageError } from "../../packages/cli/src/errors.ts";
@@ -114,7 +114,7 @@ describe("the command line", () => {
   });
 
   it("has no duplicate options and puts optional arguments last", () => {
-    for (const spec of commandTable.flatMap((spec) => spec.subcommands ?? [spec])) {
+    for (const spec of commandTable.flatMap((spec): readonly CommandSpec[] => spec.subcommands ?? [spec])) {
       expect(new Set(spec.options).size).toBe(spec.options?.length ?? 0);
       const isOptional = spec.usage.split(" ").map((name) => name.startsWith("["));
       expect(isOptional).toEqual([...isOptional].sort());

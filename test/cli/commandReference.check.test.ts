@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { exitCodesOf } from "../../packages/cli/src/commandSpec.ts";
+import { exitCodesOf, runOf } from "../../packages/cli/src/commandSpec.ts";
 import { parseConfig } from "../../packages/cli/src/node/configFile.ts";
 import { nodeFlags } from "../../packages/cli/src/node/flags.ts";
 import { optionTable } from "../../packages/cli/src/optionTable.ts";
@@ -37,4 +37,10 @@ describe("the command's reference page", () => {
     const file = /```json\n([\s\S]*?)```/.exec(page)?.[1] ?? "";
     expect(parseConfig(file, "node.json").id).toBe("a");
   });
+});
+
+it.each(commandTable)("has a function for each row of $usage", async (command) => {
+  const rows = command.subcommands ?? [command];
+  const functions = await Promise.all(rows.map((row) => runOf(command, row)));
+  expect(functions).toEqual(rows.map(() => expect.any(Function)));
 });

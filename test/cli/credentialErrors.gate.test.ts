@@ -5,7 +5,7 @@ import { connect, join } from "quorate";
 import { startNode } from "quorate/raft";
 import { describe, expect, it } from "vitest";
 import { connectionOptions } from "../../packages/cli/src/commands/connection.ts";
-import { runImport } from "../../packages/cli/src/commands/import/command.ts";
+import { runEtcd } from "../../packages/cli/src/commands/import/command.ts";
 import { nodeOptions } from "../../packages/cli/src/node/options.ts";
 import { addressIn } from "../../packages/cli/src/optionValues.ts";
 import { parseInvocation } from "../../packages/cli/src/program.ts";
@@ -118,7 +118,7 @@ describe("the command line", () => {
     const file = `${temporaryDirectory()}/pem`;
     writeFileSync(file, certificate + key);
     const run = (path: string) =>
-      runImport(["host:1"], {
+      runEtcd(["host:1"], {
         "source-cert": file,
         "source-key": file,
         "source-user": "a",

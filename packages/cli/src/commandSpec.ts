@@ -1,5 +1,4 @@
 /** The shape of a row in the table of commands, and the parts that many rows share. */
-import { exitCodes } from "./errors.ts";
 import { type Flags, type OptionName, optionTable, type ParsedOptions } from "./optionTable.ts";
 
 export const inheritedCredential: string =
@@ -29,27 +28,21 @@ export const storageFault: string = `a write or sync failed, data is lost, or ${
 /** Runs a command with its positional arguments. Resolves with the exit code, or with nothing for success. */
 export type Run = (words: readonly string[], options: ParsedOptions) => Promise<number> | Promise<void>;
 
-/** Lets rows name the functions of a module that loads only if one of them runs. This keeps the start quick. */
-export function lazily<Module>(
-  load: () => Promise<Module>,
-): (name: { [Name in keyof Module]: Module[Name] extends Run ? Name : never }[keyof Module]) => Run {
-  return (name) => async (words, options) =>
-    (await ((await load())[name] as Run)(words, options)) ?? exitCodes.done;
-}
-
 /** The commands that the help lists under one heading. */
 export interface Task {
   readonly heading: string;
-  readonly commands: readonly CommandSpec[];
+  readonly commands: readonly TopCommand[];
 }
 
-export type CommandSpec = Description &
-  (
-    | { readonly run: Run; readonly subcommands?: undefined }
-    | { readonly subcommands: readonly CommandSpec[] }
-  );
+/** A top-level command. */
+export interface TopCommand extends CommandSpec {
+  /** Loads the module that has the functions of the command, so that the others start quickly. See `runOf`. */
+  readonly load: () => Promise<object>;
+  /** The optional peer dependencies of `quorate` that the command needs. */
+  readonly packages?: readonly string[];
+}
 
-interface Description {
+export interface CommandSpec {
   /** The name and arguments, in commander's syntax. */
   readonly usage: string;
   readonly about: string;
@@ -61,12 +54,17 @@ interface Description {
   readonly example?: string;
   /** The exit codes of this command, besides those that `exitCodesOf` adds. */
   readonly exitCodes?: Readonly<Record<number, string>>;
-  /** The optional peer dependencies of `quorate` that the command needs. */
-  readonly packages?: readonly string[];
+  readonly subcommands?: readonly CommandSpec[];
 }
 
 export function nameOf({ usage }: CommandSpec): string {
   return usage.replace(/ .*/, "");
+}
+
+/** Loads the function of `row`, which is `command` or a subcommand. That of `revoke-token` is `runRevokeToken`. */
+export async function runOf(command: TopCommand, row: CommandSpec): Promise<Run> {
+  const name = `run-${nameOf(row)}`.replace(/-(.)/g, (_, letter: string) => letter.toUpperCase());
+  return Reflect.get(await command.load(), name);
 }
 
 /** Returns the flags of a command. Most flags of `quorate node` derive from the options of `join()`. */

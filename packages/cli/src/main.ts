@@ -3,6 +3,7 @@
 import { closeSync, fstatSync, writeFileSync, writeSync } from "node:fs";
 import { isatty } from "node:tty";
 import { isError, release } from "@quorate/base";
+import { runOf } from "./commandSpec.ts";
 import {
   CommandFailure,
   errorCodeOf,
@@ -32,8 +33,9 @@ async function run(invocation: Invocation): Promise<number> {
     process.stdout.write(`${release}\n`);
     return exitCodes.done;
   }
-  requireOptionalPackages(invocation.spec);
-  return (await invocation.run(invocation.positionals, invocation.options)) ?? exitCodes.done;
+  const { spec, row, positionals, options } = invocation;
+  requireOptionalPackages(spec);
+  return (await (await runOf(spec, row))(positionals, options)) ?? exitCodes.done;
 }
 
 function report(error: unknown, { command, json }: ErrorContext): void {

@@ -1,11 +1,11 @@
 /** The packages that only one command needs. They are optional peer dependencies of `quorate`. */
 import { createRequire } from "node:module";
 import { errorCode, release } from "@quorate/base";
-import { type CommandSpec, nameOf } from "./commandSpec.ts";
+import { nameOf, type TopCommand } from "./commandSpec.ts";
 import { CommandFailure, exitCodes } from "./errors.ts";
 
 /** Throws a `CommandFailure` with the install command if a command needs a package that is not installed. */
-export function requireOptionalPackages(spec: CommandSpec): void {
+export function requireOptionalPackages(spec: TopCommand): void {
   const command = nameOf(spec);
   const missing = spec.packages?.filter((name) => !isInstalled(name)) ?? [];
   if (missing.length === 0) return;

@@ -4,7 +4,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { parseArgs } from "node:util";
 import { pathProblem } from "@quorate/base";
 import { Command, CommanderError } from "commander";
-import { type CommandSpec, exitCodesOf, flagsOf, nameOf, type Run } from "./commandSpec.ts";
+import { type CommandSpec, exitCodesOf, flagsOf, nameOf, type TopCommand } from "./commandSpec.ts";
 import { UsageError } from "./errors.ts";
 import { type Flags, optionTable, type ParsedOptions, valueSeparator } from "./optionTable.ts";
 import { commandTable, tasks } from "./table/index.ts";
@@ -14,9 +14,9 @@ export type Invocation =
   | { readonly kind: "version" }
   | {
       readonly kind: "command";
-      /** The row of the top-level command. */
-      readonly spec: CommandSpec;
-      readonly run: Run;
+      readonly spec: TopCommand;
+      /** The row of the subcommand, or `spec` if there is none. */
+      readonly row: CommandSpec;
       readonly positionals: readonly string[];
       readonly options: ParsedOptions;
     };
@@ -102,8 +102,8 @@ export function parseInvocation(args: readonly string[], nodeFlags: Flags = {}):
     .addHelpText("after", firstExamples);
   for (const { heading, commands } of tasks) {
     for (const spec of commands) {
-      addCommand(program.commandsGroup(`${heading}:`), spec, args, nodeFlags, (run, positionals, options) => {
-        invocation = { kind: "command", spec, run, positionals, options };
+      addCommand(program.commandsGroup(`${heading}:`), spec, args, nodeFlags, (row, positionals, options) => {
+        invocation = { kind: "command", spec, row, positionals, options };
       });
     }
   }
@@ -163,7 +163,7 @@ function addCommand(
   spec: CommandSpec,
   args: readonly string[],
   nodeFlags: Flags,
-  accept: (run: Run, words: readonly string[], options: ParsedOptions) => void,
+  accept: (row: CommandSpec, words: readonly string[], options: ParsedOptions) => void,
 ): void {
   const command = parent.command(spec.usage).description(spec.about);
   const group = parent.parent === null ? [] : [parent.name()];
@@ -189,7 +189,7 @@ function addCommand(
       const placeholder = command.registeredArguments[at]?.name() ?? "";
       return readWord(word, placeholder, placeholder);
     });
-    accept(spec.run, words, options);
+    accept(spec, words, options);
   });
 }
 

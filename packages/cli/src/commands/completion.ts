@@ -1,5 +1,5 @@
 /** Generates shell completion scripts from the command table. */
-import { type CommandSpec, flagsOf, nameOf } from "../commandSpec.ts";
+import { type CommandSpec, flagsOf, nameOf, type Run } from "../commandSpec.ts";
 import { UsageError } from "../errors.ts";
 import { nodeFlags } from "../node/flags.ts";
 
@@ -12,6 +12,13 @@ function rules(path: string, spec: Partial<CommandSpec>): [path: string, words: 
     ...subcommands.flatMap((child) => rules(`${path}${nameOf(child)} `, child)),
     [path, words.join(" ")],
   ];
+}
+
+/** Takes the table as an argument, because the table loads this module. */
+export function completionOf(commandTable: readonly CommandSpec[]): { runCompletion: Run } {
+  return {
+    runCompletion: async ([shell]) => void process.stdout.write(completionScript(commandTable, shell)),
+  };
 }
 
 export function completionScript(commandTable: readonly CommandSpec[], shell: string | undefined): string {

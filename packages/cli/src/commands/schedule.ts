@@ -153,7 +153,7 @@ const recordColumns: Readonly<Record<string, (record: RunRecord) => unknown>> = 
       .join(" "),
 };
 
-export function runReplica(
+export function runRun(
   [name = "", cron = "", ...argv]: readonly string[],
   options: ParsedOptions,
 ): Promise<number> {

@@ -11,8 +11,7 @@ import type { ParsedOptions } from "../optionTable.ts";
 import { dashboardUrl, flushAndExit } from "../serverOutput.ts";
 import { nodeLogger } from "./logger.ts";
 import { type NodeOptions, nodeOptions } from "./options.ts";
-import type { NodeSummary } from "./supervisorLink.ts";
-import { reportStatus, type SupervisorLink, supervisorLink } from "./supervisorLink.ts";
+import { type NodeSummary, reportStatus, type SupervisorLink, supervisorLink } from "./supervisorLink.ts";
 
 /**
  * During shutdown, the process exits after this time even if the node has not closed. Such an exit loses no

@@ -1,12 +1,5 @@
-import { connection, inheritedCredential, lazily, type Task, unknownWrite, writing } from "../commandSpec.ts";
+import { connection, inheritedCredential, type Task, unknownWrite, writing } from "../commandSpec.ts";
 import { scheduleCommand } from "./schedule.ts";
-
-const lock = lazily(() => import("../commands/lock.ts"));
-const queue = lazily(() => import("../commands/queue.ts"));
-const lease = lazily(() => import("../commands/lease.ts"));
-const group = lazily(() => import("../commands/group.ts"));
-const shards = lazily(() => import("../commands/shards.ts"));
-const session = lazily(() => import("../commands/session.ts"));
 
 const notHeld = { 5: "the lease is not held" };
 
@@ -16,7 +9,7 @@ export const coordination: Task = {
     {
       usage: "lock <NAME> <CMD...>",
       about: "Run a command while holding a lease",
-      run: lock("runLock"),
+      load: () => import("../commands/lock.ts"),
       exitCodes: {
         0: "CMD succeeded. Any other code of CMD is passed on too",
         120: "the lease was not acquired",
@@ -38,18 +31,17 @@ export const coordination: Task = {
     {
       usage: "queue",
       about: "Inspect and control work queues",
+      load: () => import("../commands/queue.ts"),
       subcommands: [
         {
           usage: "list [PREFIX]",
           about: "List queues with their message counts",
-          run: queue("runList"),
           options: ["limit", ...connection],
           example: "--json",
         },
         {
           usage: "peek <NAME> [STATE]",
           about: "Print messages without receiving them",
-          run: queue("runPeek"),
           options: ["limit", ...connection],
           example: "mail dead",
           notes: "STATE is ready (default), heldBack, delayed, inFlight or dead.",
@@ -57,7 +49,6 @@ export const coordination: Task = {
         {
           usage: "redrive <NAME> [ID]",
           about: "Make one or all dead letters ready again",
-          run: queue("runRedrive"),
           exitCodes: { 5: "the dead letter does not exist" },
           options: ["all", ...writing],
           optionDescriptions: { all: "select every dead letter, in place of an ID" },
@@ -66,7 +57,6 @@ export const coordination: Task = {
         {
           usage: "send <NAME> <BODY>",
           about: "Send a message and print its ID",
-          run: queue("runSend"),
           exitCodes: { 3: unknownWrite },
           options: ["at", "delay", "ordering-key", "deduplication-id", "replace", ...writing],
           optionDescriptions: {
@@ -80,7 +70,6 @@ export const coordination: Task = {
         {
           usage: "cancel <NAME> [ID]",
           about: "Delete a message",
-          run: queue("runCancel"),
           exitCodes: { 5: "the message is in flight or does not exist" },
           options: ["deduplication-id", ...writing],
           optionDescriptions: {
@@ -88,24 +77,11 @@ export const coordination: Task = {
           },
           example: "mail --deduplication-id welcome/7",
         },
-        {
-          usage: "pause <NAME>",
-          about: "Stop delivering messages",
-          run: queue("runPause"),
-          options: writing,
-          example: "mail",
-        },
-        {
-          usage: "resume <NAME>",
-          about: "Deliver messages again",
-          run: queue("runResume"),
-          options: writing,
-          example: "mail",
-        },
+        { usage: "pause <NAME>", about: "Stop delivering messages", options: writing, example: "mail" },
+        { usage: "resume <NAME>", about: "Deliver messages again", options: writing, example: "mail" },
         {
           usage: "purge <NAME> <STATE>",
           about: "Delete all messages in a state",
-          run: queue("runPurge"),
           options: writing,
           example: "mail dead",
           notes: "If STATE is all, empties the queue.",
@@ -115,11 +91,11 @@ export const coordination: Task = {
     {
       usage: "lease",
       about: "Manage leases",
+      load: () => import("../commands/lease.ts"),
       subcommands: [
         {
           usage: "request-handover <NAME>",
           about: "Ask the holder to release a lease",
-          run: lease("runRequestHandover"),
           exitCodes: notHeld,
           options: connection,
           example: "nightly",
@@ -127,7 +103,6 @@ export const coordination: Task = {
         {
           usage: "show <NAME>",
           about: "Show the holder, waiters and history",
-          run: lease("runShow"),
           exitCodes: { 5: "the lease was not held at the time of --at" },
           options: ["at", ...connection],
           example: "nightly --at 03:00",
@@ -136,14 +111,12 @@ export const coordination: Task = {
         {
           usage: "list [PREFIX]",
           about: "List the leases in use",
-          run: lease("runList"),
           options: ["limit", ...connection],
           example: "jobs/",
         },
         {
           usage: "break <NAME>",
           about: "Revoke a lease",
-          run: lease("runBreak"),
           exitCodes: notHeld,
           options: ["delay", "force", "if-term", ...connection],
           example: "nightly --delay 30s",
@@ -152,7 +125,6 @@ export const coordination: Task = {
         {
           usage: "skip-grace-period",
           about: "End the grace period of a restored cluster",
-          run: lease("runSkipGracePeriod"),
           exitCodes: { 5: "there is no grace period" },
           options: connection,
           example: "--endpoints localhost:7101",
@@ -163,18 +135,17 @@ export const coordination: Task = {
     {
       usage: "group",
       about: "Inspect service groups",
+      load: () => import("../commands/group.ts"),
       subcommands: [
         {
           usage: "list [PREFIX]",
           about: "List groups",
-          run: group("runList"),
           options: ["limit", ...connection],
           example: "--json",
         },
         {
           usage: "show <NAME>",
           about: "Show the members and their data",
-          run: group("runShow"),
           exitCodes: { 5: "the group has no members" },
           options: connection,
           example: "api",
@@ -184,7 +155,7 @@ export const coordination: Task = {
     {
       usage: "shards <NAME>",
       about: "Show the workers and owners of a shard set",
-      run: shards("runShards"),
+      load: () => import("../commands/shards.ts"),
       exitCodes: { 5: "the shard set does not exist" },
       options: connection,
       example: "orders",
@@ -192,18 +163,17 @@ export const coordination: Task = {
     {
       usage: "session",
       about: "Manage client sessions",
+      load: () => import("../commands/session.ts"),
       subcommands: [
         {
           usage: "list",
           about: "List sessions, oldest first",
-          run: session("runList"),
           options: ["user", "limit", ...connection],
           example: "--json",
         },
         {
           usage: "close [ID]",
           about: "Close a session and delete its attached keys, or close the sessions of a user",
-          run: session("runClose"),
           exitCodes: { 5: "there is no such session" },
           options: ["user", "force", ...connection],
           example: "4711",

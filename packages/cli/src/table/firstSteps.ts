@@ -1,18 +1,11 @@
 import {
   conditionFailed,
   connection,
-  lazily,
   storageFault,
   type Task,
   unknownWrite,
   writing,
 } from "../commandSpec.ts";
-
-const cluster = lazily(() => import("../cluster/command.ts"));
-const kv = lazily(() => import("../commands/kv.ts"));
-const status = lazily(() => import("../commands/status.ts"));
-const sim = lazily(() => import("../sim/command.ts"));
-const demo = lazily(() => import("../demo/command.ts"));
 
 export const firstSteps: Task = {
   heading: "First steps",
@@ -20,7 +13,7 @@ export const firstSteps: Task = {
     {
       usage: "cluster",
       about: "Run a local cluster",
-      run: cluster("runCluster"),
+      load: () => import("../cluster/command.ts"),
       exitCodes: { 70: storageFault },
       options: [
         "nodes",
@@ -39,7 +32,7 @@ export const firstSteps: Task = {
     {
       usage: "put <KEY> <VALUE>",
       about: "Write a value and print the new revision",
-      run: kv("runPut"),
+      load: () => import("../commands/kv.ts"),
       exitCodes: { 3: unknownWrite, 4: conditionFailed },
       options: ["format", "if-revision", "if-absent", "ttl", ...writing],
       optionDescriptions: {
@@ -53,7 +46,7 @@ export const firstSteps: Task = {
     {
       usage: "get <KEY>",
       about: "Print the value of a key",
-      run: kv("runGet"),
+      load: () => import("../commands/kv.ts"),
       exitCodes: { 5: "the key does not exist" },
       options: ["revision", ...connection],
       example: "greeting",
@@ -61,7 +54,7 @@ export const firstSteps: Task = {
     {
       usage: "status",
       about: "Show the status of each node",
-      run: status("runStatus"),
+      load: () => import("../commands/status.ts"),
       exitCodes: {
         1: "two clusters run, writes are refused, or another failure",
         3: "there is no quorum, or writes time out",
@@ -72,7 +65,7 @@ export const firstSteps: Task = {
     {
       usage: "sim",
       about: "Simulate clusters with injected faults",
-      run: sim("runSim"),
+      load: () => import("../sim/command.ts"),
       packages: ["@quorate/sim"],
       exitCodes: { 1: "an invariant was violated, or the run failed" },
       options: [
@@ -105,7 +98,7 @@ export const firstSteps: Task = {
     {
       usage: "demo <STORY>",
       about: "Demonstrate fencing with a billing job",
-      run: demo("runDemo"),
+      load: () => import("../demo/command.ts"),
       packages: ["@electric-sql/pglite"],
       example: "billing",
       notes: "Requires @electric-sql/pglite.",

@@ -1,5 +1,5 @@
 /** The commands, for parsing, help, completion and running. */
-import type { CommandSpec, Task } from "../commandSpec.ts";
+import type { Task, TopCommand } from "../commandSpec.ts";
 import { coordination } from "./coordination.ts";
 import { firstSteps } from "./firstSteps.ts";
 import { keys } from "./keys.ts";
@@ -7,13 +7,10 @@ import { operation } from "./operation.ts";
 import { repair } from "./repair.ts";
 import { security } from "./security.ts";
 
-const completion: CommandSpec = {
+const completion: TopCommand = {
   usage: "completion <SHELL>",
   about: "Print a completion script for bash, zsh or fish",
-  run: async ([shell]) => {
-    const { completionScript } = await import("../commands/completion.ts");
-    process.stdout.write(completionScript(commandTable, shell));
-  },
+  load: async () => (await import("../commands/completion.ts")).completionOf(commandTable),
   example: "bash",
   notes: 'Load it with "source <(quorate completion bash)". In fish, pipe it to "source".',
 };
@@ -28,4 +25,4 @@ export const tasks: readonly Task[] = [
   { heading: "Get help", commands: [completion] },
 ];
 
-export const commandTable: readonly CommandSpec[] = tasks.flatMap(({ commands }) => commands);
+export const commandTable: readonly TopCommand[] = tasks.flatMap(({ commands }) => commands);

@@ -1,7 +1,4 @@
-import { conditionFailed, connection, lazily, type Task, unknownWrite, writing } from "../commandSpec.ts";
-
-const kv = lazily(() => import("../commands/kv.ts"));
-const namespace = lazily(() => import("../commands/namespace.ts"));
+import { conditionFailed, connection, type Task, unknownWrite, writing } from "../commandSpec.ts";
 
 export const keys: Task = {
   heading: "Read and write keys",
@@ -9,7 +6,7 @@ export const keys: Task = {
     {
       usage: "list [PREFIX]",
       about: "List keys and values",
-      run: kv("runList"),
+      load: () => import("../commands/kv.ts"),
       options: ["limit", "cursor", "keys-only", "revision", ...connection],
       optionDescriptions: { limit: "print one page of at most N keys (default: all keys)" },
       example: "jobs/ --limit 100",
@@ -17,14 +14,14 @@ export const keys: Task = {
     {
       usage: "watch [KEY]",
       about: "Print changes to a key or prefix",
-      run: kv("runWatch"),
+      load: () => import("../commands/kv.ts"),
       options: ["prefix", "all", "from", ...connection],
       example: "--prefix jobs/",
     },
     {
       usage: "delete [KEY]",
       about: "Delete a key, or all keys with a prefix",
-      run: kv("runDelete"),
+      load: () => import("../commands/kv.ts"),
       exitCodes: { 3: unknownWrite, 4: conditionFailed, 5: "the key does not exist" },
       options: ["prefix", "all", "if-revision", ...writing],
       example: "--prefix jobs/",
@@ -35,7 +32,7 @@ export const keys: Task = {
     {
       usage: "txn <FILE>",
       about: "Run a transaction from a JSON file",
-      run: kv("runTxn"),
+      load: () => import("../commands/kv.ts"),
       exitCodes: {
         3: unknownWrite,
         4: "the else branch ran",
@@ -49,18 +46,17 @@ export const keys: Task = {
     {
       usage: "namespace",
       about: "Measure or delete the data of a namespace",
+      load: () => import("../commands/namespace.ts"),
       subcommands: [
         {
           usage: "usage <PREFIX>",
           about: "Print the bytes of the quota that a namespace uses",
-          run: namespace("runUsage"),
           options: connection,
           example: "tenants/acme/",
         },
         {
           usage: "remove <PREFIX>",
           about: "Delete the keys, messages and records of a namespace, and print their bytes",
-          run: namespace("runRemove"),
           exitCodes: { 1: "work of the namespace is running, or another failure" },
           options: writing,
           example: "tenants/acme/",

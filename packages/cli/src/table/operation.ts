@@ -1,9 +1,4 @@
-import { connection, lazily, storageFault, type Task } from "../commandSpec.ts";
-
-const node = lazily(() => import("../node/command.ts"));
-const health = lazily(() => import("../commands/health.ts"));
-const member = lazily(() => import("../commands/member.ts"));
-const admin = lazily(() => import("../commands/admin.ts"));
+import { connection, storageFault, type Task } from "../commandSpec.ts";
 
 export const operation: Task = {
   heading: "Operate a cluster",
@@ -11,7 +6,7 @@ export const operation: Task = {
     {
       usage: "node",
       about: "Run one node",
-      run: node("runNode"),
+      load: () => import("../node/command.ts"),
       exitCodes: {
         2: "invalid usage or unsafe options",
         3: "the node could not join in time",
@@ -26,7 +21,7 @@ export const operation: Task = {
     {
       usage: "health",
       about: "Check that a node is ready and that the cluster accepts writes",
-      run: health("runHealth"),
+      load: () => import("../commands/health.ts"),
       exitCodes: {
         1: "two clusters run, writes are refused, a machine has diverged, or another failure",
         3: "no node is ready, or there is no quorum",
@@ -37,7 +32,7 @@ export const operation: Task = {
     {
       usage: "ok-to-stop",
       about: "Check that the cluster keeps its quorum if one more voter stops",
-      run: health("runOkToStop"),
+      load: () => import("../commands/health.ts"),
       exitCodes: { 1: "two clusters run, or another failure", 3: "too few voters are ready" },
       options: connection,
       example: "--timeout 60s",
@@ -46,47 +41,37 @@ export const operation: Task = {
     {
       usage: "member",
       about: "Manage cluster members",
+      load: () => import("../commands/member.ts"),
       notes: "To add or replace a member, start it with quorate node --seeds.",
       subcommands: [
-        {
-          usage: "list",
-          about: "List members",
-          run: member("runList"),
-          options: connection,
-          example: "--json",
-        },
+        { usage: "list", about: "List members", options: connection, example: "--json" },
         {
           usage: "promote <ID>",
           about: "Make a learner a voter",
-          run: member("runPromote"),
           options: ["if-index", ...connection],
           example: "c",
         },
         {
           usage: "demote <ID>",
           about: "Make a voter a learner",
-          run: member("runDemote"),
           options: ["if-index", ...connection],
           example: "c",
         },
         {
           usage: "target <N>",
           about: "Set the number of voters that autopilot maintains",
-          run: member("runTarget"),
           options: ["if-index", ...connection],
           example: "3",
         },
         {
           usage: "remove <ID>",
           about: "Remove a member",
-          run: member("runRemove"),
           options: ["if-index", ...connection],
           example: "c",
         },
         {
           usage: "move <ID> <ENDPOINT>",
           about: "Change the address of a member",
-          run: member("runMove"),
           options: ["if-index", ...connection],
           example: "c ws://10.0.0.9:7101",
         },
@@ -95,7 +80,7 @@ export const operation: Task = {
     {
       usage: "transfer [NODE]",
       about: "Transfer leadership",
-      run: admin("runTransfer"),
+      load: () => import("../commands/admin.ts"),
       exitCodes: { 3: "the cluster is unavailable, or NODE did not take over" },
       options: connection,
       example: "b",
@@ -104,7 +89,7 @@ export const operation: Task = {
     {
       usage: "upgrade",
       about: "Raise the cluster version",
-      run: admin("runUpgrade"),
+      load: () => import("../commands/admin.ts"),
       exitCodes: { 3: "the cluster is unavailable, or a member has an older release" },
       options: connection,
       example: "--endpoints localhost:7101",
@@ -113,7 +98,7 @@ export const operation: Task = {
     {
       usage: "limits",
       about: "Show or set history and storage limits",
-      run: admin("runLimits"),
+      load: () => import("../commands/admin.ts"),
       options: ["history-revisions", "history-bytes", "quota-bytes", ...connection],
       example: "--history-revisions 500000",
     },

@@ -1,7 +1,4 @@
-import { connection, lazily, newerData, storageFault, type Task, writing } from "../commandSpec.ts";
-
-const maintenance = lazily(() => import("../commands/maintenance.ts"));
-const importing = lazily(() => import("../commands/import/command.ts"));
+import { connection, newerData, storageFault, type Task, writing } from "../commandSpec.ts";
 
 const source = ["source-ca", "source-cert", "source-key", "source-user", "source-password-file"] as const;
 
@@ -11,11 +8,11 @@ export const repair: Task = {
     {
       usage: "snapshot",
       about: "Save, inspect and restore backups",
+      load: () => import("../commands/maintenance.ts"),
       subcommands: [
         {
           usage: "save <FILE>",
           about: "Back up a running cluster or, with --data-dir, a node's directory",
-          run: maintenance("runSave"),
           exitCodes: { 70: storageFault },
           options: ["data-dir", ...connection],
           example: "backup.snapshot",
@@ -23,7 +20,6 @@ export const repair: Task = {
         {
           usage: "inspect <FILE>",
           about: "Verify and describe a backup",
-          run: maintenance("runInspect"),
           exitCodes: { 70: newerData },
           options: ["json"],
           example: "backup.snapshot",
@@ -31,7 +27,6 @@ export const repair: Task = {
         {
           usage: "restore <FILE>",
           about: "Create a one-node cluster from a backup",
-          run: maintenance("runRestore"),
           exitCodes: { 70: storageFault },
           options: ["data-dir", "id", "listen", "skip-grace-period", "min-revision", "json"],
           example: "backup.snapshot --data-dir data --id a --listen ws://127.0.0.1:7101",
@@ -44,7 +39,7 @@ export const repair: Task = {
     {
       usage: "doctor <DIR>",
       about: "Check a data directory without changing it",
-      run: maintenance("runDoctor"),
+      load: () => import("../commands/maintenance.ts"),
       exitCodes: { 1: "the directory has a problem, or the check failed", 70: newerData },
       options: ["json"],
       example: "quorate-data",
@@ -52,7 +47,7 @@ export const repair: Task = {
     {
       usage: "rebuild <DIR>",
       about: "Rebuild a cluster from one node after permanent quorum loss",
-      run: maintenance("runRebuild"),
+      load: () => import("../commands/maintenance.ts"),
       exitCodes: { 70: storageFault },
       options: ["confirm", "dismiss-rollback", "listen", "skip-grace-period", "min-revision", "json"],
       example: "data --confirm a",
@@ -61,12 +56,12 @@ export const repair: Task = {
     {
       usage: "import",
       about: "Copy keys from etcd",
+      load: () => import("../commands/import/command.ts"),
       packages: ["@grpc/grpc-js"],
       subcommands: [
         {
           usage: "etcd <ENDPOINT>",
           about: "Copy keys at one revision, and raise the store's revision above etcd's",
-          run: importing("runImport"),
           exitCodes: {
             3: "either cluster is unavailable, or the import was interrupted",
             4: "keys conflict with those in the store",

@@ -1,6 +1,4 @@
-import { type CommandSpec, connection, inheritedCredential, lazily, writing } from "../commandSpec.ts";
-
-const schedule = lazily(() => import("../commands/schedule.ts"));
+import { connection, inheritedCredential, type TopCommand, writing } from "../commandSpec.ts";
 
 const noSchedule = { 5: "the schedule does not exist" };
 const noRun = { 5: "the schedule or the run does not exist" };
@@ -9,15 +7,15 @@ const runOptions = {
   force: "run even if the job may repeat work that it has done",
 };
 
-export const scheduleCommand: CommandSpec = {
+export const scheduleCommand: TopCommand = {
   usage: "schedule",
   about: "Run a command on a cron schedule, or inspect schedules",
+  load: () => import("../commands/schedule.ts"),
   notes: "To run a command, use quorate schedule run NAME CRON -- CMD.",
   subcommands: [
     {
       usage: "run <NAME> <CRON> <CMD...>",
       about: "Run a command on one replica at each occurrence",
-      run: schedule("runReplica"),
       options: [
         "time-zone",
         "missed",
@@ -36,17 +34,10 @@ export const scheduleCommand: CommandSpec = {
         "The effects of CMD must therefore be fenced or idempotent.\n" +
         inheritedCredential,
     },
-    {
-      usage: "list [PREFIX]",
-      about: "List schedules",
-      run: schedule("runList"),
-      options: ["limit", ...connection],
-      example: "--json",
-    },
+    { usage: "list [PREFIX]", about: "List schedules", options: ["limit", ...connection], example: "--json" },
     {
       usage: "show <NAME>",
       about: "Show a schedule and its latest results",
-      run: schedule("runShow"),
       exitCodes: noSchedule,
       options: ["limit", ...connection],
       example: "backup",
@@ -55,7 +46,6 @@ export const scheduleCommand: CommandSpec = {
     {
       usage: "trigger <NAME>",
       about: "Request an extra run or a past occurrence, and print its ID",
-      run: schedule("runTrigger"),
       exitCodes: noSchedule,
       options: ["at", "wait", "force", ...writing],
       example: "backup --wait 10m\nbackup --at 2030-01-31T03:00Z",
@@ -65,7 +55,6 @@ export const scheduleCommand: CommandSpec = {
     {
       usage: "retry <NAME> <RUN>",
       about: "Continue a failed, cancelled or missed run under its ID",
-      run: schedule("runRetry"),
       exitCodes: noRun,
       options: ["wait", "force", ...writing],
       example: "backup backup@2030-01-31T03:00:00.000Z",
@@ -74,7 +63,6 @@ export const scheduleCommand: CommandSpec = {
     {
       usage: "cancel <NAME> <RUN>",
       about: "Cancel an active or requested run",
-      run: schedule("runCancel"),
       exitCodes: noRun,
       options: writing,
       example: "backup backup@manual-42",
@@ -82,7 +70,6 @@ export const scheduleCommand: CommandSpec = {
     {
       usage: "pause <NAME>",
       about: "Skip all occurrences until the schedule is resumed",
-      run: schedule("runPause"),
       exitCodes: noSchedule,
       options: writing,
       example: "backup",
@@ -90,7 +77,6 @@ export const scheduleCommand: CommandSpec = {
     {
       usage: "resume <NAME>",
       about: "Resume a paused schedule",
-      run: schedule("runResume"),
       exitCodes: noSchedule,
       options: writing,
       example: "backup",
@@ -98,7 +84,6 @@ export const scheduleCommand: CommandSpec = {
     {
       usage: "rewind [NAME]",
       about: "Continue from the present after a clock was ahead",
-      run: schedule("runRewind"),
       exitCodes: noSchedule,
       options: ["all", ...writing],
       optionDescriptions: { all: "rewind every schedule that is ahead, and print their number" },
@@ -108,7 +93,6 @@ export const scheduleCommand: CommandSpec = {
     {
       usage: "remove <NAME>",
       about: "Delete a schedule, and stop its replicas",
-      run: schedule("runRemove"),
       exitCodes: noSchedule,
       options: writing,
       example: "backup",

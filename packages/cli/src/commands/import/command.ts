@@ -22,7 +22,7 @@ import { EtcdSource, type SourceOptions } from "./source.ts";
 
 const maxPrintedKeys = 20;
 
-export async function runImport([endpoint = ""]: readonly string[], given: ParsedOptions): Promise<void> {
+export async function runEtcd([endpoint = ""]: readonly string[], given: ParsedOptions): Promise<void> {
   const connection = connectionOptions({ timeout: "30s", ...given });
   const options = {
     overwrite: given.overwrite === true,
