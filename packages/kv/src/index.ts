@@ -5,13 +5,7 @@ export type { Guard } from "./server/access/guard.ts";
 export { notCaughtUp, notLeader } from "./server/errors.ts";
 export { firstRevision } from "./server/firstRevision.ts";
 export { reportedMembers } from "./server/handlers/dispatch.ts";
-export {
-  type KnownVersions,
-  type MemberRequest,
-  type MembershipService,
-  membershipReport,
-  targetVoters,
-} from "./server/handlers/members.ts";
+export * from "./server/handlers/members.ts";
 export { defaultServerLimits, followingQuota, type ServerLimits } from "./server/limits.ts";
 export { type ClientServer, createClientServer } from "./server/server.ts";
 export { createMachineHost, type MachineHost, withVersionCheck } from "./server/stateMachine.ts";

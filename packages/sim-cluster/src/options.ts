@@ -24,8 +24,7 @@ import { type Profile, type ProfileName, profileNames } from "./faults/profile.t
 import type { AnyDefinitionUnderTest, AnyMachineUnderTest } from "./machineUnderTest.ts";
 import type { RunRecorder } from "./recorder.ts";
 import { profile, requireSchedule } from "./schedule/json.ts";
-import type { Layer, Schedule } from "./schedule/schedule.ts";
-import { layers, nodeCount, seed } from "./schedule/schedule.ts";
+import { type Layer, layers, nodeCount, type Schedule, seed } from "./schedule/schedule.ts";
 
 export interface WorldOptions {
   /** An unsigned 32-bit integer that determines the whole run. */

@@ -1,6 +1,5 @@
 /** Assembles the parts of a run, and advances them in virtual time. */
-import type { NodeFactory } from "./cluster/cluster.ts";
-import { SimulatedCluster } from "./cluster/cluster.ts";
+import { type NodeFactory, SimulatedCluster } from "./cluster/cluster.ts";
 import { deployAutopilot } from "./cluster/deployment.ts";
 import { raftNodeFactory, storeNodeFactory } from "./cluster/nodeFactory.ts";
 import { healthyLink } from "./environment/network/paths.ts";

@@ -2,8 +2,7 @@
 
 import { invalidArgument, isRecord, showValue } from "@quorate/base";
 import type { ClusterMetrics } from "@quorate/client-base";
-import type { RequestMetrics } from "@quorate/protocol";
-import { requestKinds } from "@quorate/protocol";
+import { type RequestMetrics, requestKinds } from "@quorate/protocol";
 import {
   counter,
   gauge,

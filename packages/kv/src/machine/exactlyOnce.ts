@@ -16,8 +16,7 @@ import {
 } from "@quorate/protocol";
 import { isLimited } from "./access/permissions.ts";
 import { charge, exceedsShare, heldBy, limitOf, userShare } from "./quota/accounts.ts";
-import type { ApplyContext, SessionState, StoreState } from "./state/store.ts";
-import { mutableSession } from "./state/store.ts";
+import { type ApplyContext, mutableSession, type SessionState, type StoreState } from "./state/store.ts";
 
 export type SessionOrigin = Extract<Origin, { kind: "session" }>;
 

@@ -6,8 +6,7 @@
 
 import { createHash } from "node:crypto";
 import { StringDecoder } from "node:string_decoder";
-import type { Steps } from "@quorate/base";
-import { isRecord } from "@quorate/base";
+import { isRecord, type Steps } from "@quorate/base";
 import type { MachineHost } from "@quorate/kv";
 import {
   type Acquisition,

@@ -4,8 +4,7 @@
  */
 
 import type { Steps } from "@quorate/base";
-import type { Metric } from "@quorate/client/internal";
-import { counter, gauge } from "@quorate/client/internal";
+import { counter, gauge, type Metric } from "@quorate/client/internal";
 import { listPairs, type StoreState } from "@quorate/kv/machine";
 import {
   isScheduleState,

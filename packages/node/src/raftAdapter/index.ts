@@ -2,12 +2,6 @@
 export { worded } from "../status/observable.ts";
 export { startRaftOnly } from "../status/observedNode.ts";
 export { type AdapterPorts, MachineAdapter, throwIfStartAborted } from "./adapter.ts";
-export type {
-  CommandEntry,
-  RestoreContext,
-  SnapshotContext,
-  SnapshotSource,
-  StateMachine,
-} from "./stateMachine.ts";
+export type * from "./stateMachine.ts";
 export { chunksOf } from "./streams.ts";
 export { resolveTuning, type TuningOptions, type TuningSettings, tuning } from "./tuning.ts";

@@ -15,27 +15,10 @@ import { cachedFrom } from "./log.ts";
 import type { RaftState } from "./state.ts";
 import type { Entry, Index } from "./types.ts";
 
-export {
-  admission,
-  type ConfigurationChange,
-  decodeConfiguration,
-  encodeConfiguration,
-  type MemberChange,
-  type MemberChangeRefusal,
-} from "./configuration.ts";
+export * from "./configuration.ts";
 export * from "./contract.ts";
 export { createState } from "./createState.ts";
-export {
-  configurationAt,
-  configurationOf,
-  entryOverheadBytes,
-  firstCachedIndex,
-  type LogState,
-  lastTerm,
-  newestConfiguration,
-  possibleConfigurations,
-  termAt,
-} from "./log.ts";
+export * from "./log.ts";
 export type * from "./messages.ts";
 export { stalledMs } from "./persistence.ts";
 export type { InflightAppend, Progress, SnapshotUpload } from "./progress.ts";

@@ -1,5 +1,4 @@
-import type { Random } from "@quorate/base";
-import { invalidArgument } from "@quorate/base";
+import { invalidArgument, type Random } from "@quorate/base";
 import { hashNumber, hashText } from "./hash.ts";
 
 /**

@@ -9,11 +9,12 @@ import type { DeterministicRandom } from "../environment/random.ts";
 import { describeFault, faultLabel } from "./describe.ts";
 import type { Fault, FaultKind, ScheduledFault } from "./fault.ts";
 import { generateFault } from "./generate.ts";
-import type { FaultContext, Injectors } from "./inject.ts";
 import {
   clockInjectors,
   deploymentInjectors,
   diskInjectors,
+  type FaultContext,
+  type Injectors,
   memberInjectors,
   networkInjectors,
   processInjectors,

@@ -13,8 +13,7 @@ import { type Model, requireModel } from "./model.ts";
 import { type Operation, requireOperations } from "./operation.ts";
 import { type PreparedPart, prepare } from "./preparedHistory.ts";
 import { Search, type SearchState } from "./search.ts";
-import type { CheckEffort, IllegalVerdict, LegalOrder, Verdict } from "./verdict.ts";
-import { explain } from "./verdict.ts";
+import { type CheckEffort, explain, type IllegalVerdict, type LegalOrder, type Verdict } from "./verdict.ts";
 
 export interface CheckOptions {
   /** Memory limit for cached configurations and states. Peak usage can be 50% higher. Default: 256 MiB. */

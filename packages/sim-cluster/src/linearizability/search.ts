@@ -15,8 +15,7 @@
  * - The search ends when all completed operations are placed.
  */
 
-import type { MemoryBudget } from "./cache.ts";
-import { ConfigurationCache, illegalStep, noMemory, Transitions } from "./cache.ts";
+import { ConfigurationCache, illegalStep, type MemoryBudget, noMemory, Transitions } from "./cache.ts";
 import type { Model } from "./model.ts";
 import type { PreparedPart } from "./preparedHistory.ts";
 

@@ -1,7 +1,6 @@
 import { inspect } from "node:util";
 import { invalidArgument, showValue, unreachable } from "@quorate/base";
-import type { Model } from "./model.ts";
-import { requireModel } from "./model.ts";
+import { type Model, requireModel } from "./model.ts";
 import type { Operation } from "./operation.ts";
 
 /** The cost of a check. */

@@ -4,8 +4,7 @@ import { nodeNames } from "../cluster/host.ts";
 import type { Fault, FaultKind, Path, ScheduledFault } from "../faults/fault.ts";
 import { healthyProfile, type Profile } from "../faults/profile.ts";
 import type { Violation } from "../invariants/history.ts";
-import type { InvariantName } from "../invariants/names.ts";
-import { livenessNames } from "../invariants/names.ts";
+import { type InvariantName, livenessNames } from "../invariants/names.ts";
 import type { Schedule } from "../schedule/schedule.ts";
 import type { ScheduledOperation } from "../workloads/operation.ts";
 

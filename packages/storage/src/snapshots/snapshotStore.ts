@@ -6,19 +6,19 @@
  * reader releases it. After a crash, the log's state record determines which snapshots are valid.
  */
 import { errorText, invalidArgument, invariant, type Logger, QuorateError, TaskSet } from "@quorate/base";
-import type {
-  ConfigurationAt,
-  DiskSpace,
-  Index,
-  LastIncluded,
-  SnapshotFiles,
-  SnapshotHeader,
-  SnapshotReceiver,
-  SnapshotStore,
-  SnapshotWriter,
-  VolumeSpace,
+import {
+  type ConfigurationAt,
+  type DiskSpace,
+  type Index,
+  type LastIncluded,
+  type SnapshotFiles,
+  type SnapshotHeader,
+  type SnapshotReceiver,
+  type SnapshotStore,
+  type SnapshotWriter,
+  sameSnapshot,
+  type VolumeSpace,
 } from "@quorate/raft";
-import { sameSnapshot } from "@quorate/raft";
 import type { Membership } from "../stateRecord.ts";
 import { isSnapshotName, preamble, type StoredSnapshot } from "./format.ts";
 import { PartialFile } from "./partialFile.ts";

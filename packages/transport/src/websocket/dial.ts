@@ -24,8 +24,7 @@ import { peerRole } from "../codec/hello.ts";
 import { isLoopback, parseAddress } from "../network/address.ts";
 import { checkHello, validateHello } from "../network/helloFields.ts";
 import { nodeIdsOf, trustAnchorsOf } from "./certificates.ts";
-import type { KeepAlive } from "./channel.ts";
-import { WebSocketChannel } from "./channel.ts";
+import { type KeepAlive, WebSocketChannel } from "./channel.ts";
 import type { Credentials } from "./credentials.ts";
 import {
   challengeHeader,

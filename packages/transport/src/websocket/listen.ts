@@ -25,8 +25,7 @@ import { type Address, formatAddress, listenError, parseAddress } from "../netwo
 import { checkHello, validateHello } from "../network/helloFields.ts";
 import { type AccountPolicy, accountPolicy } from "./accountPolicy.ts";
 import { anonymousReason, authenticate, type Findings, validatePeer } from "./authentication.ts";
-import type { KeepAlive } from "./channel.ts";
-import { WebSocketChannel } from "./channel.ts";
+import { type KeepAlive, WebSocketChannel } from "./channel.ts";
 import type { Credentials } from "./credentials.ts";
 import {
   Challenges,

@@ -3,12 +3,12 @@
  * fires. A command that names a lease term affects only the grant with that term.
  */
 
-import type { leaseCommands } from "@quorate/protocol";
 import {
   type CommandOf,
   type CommandResult,
   type LeaseDue,
   type LeaseRef,
+  type leaseCommands,
   maxAcquisitionsPerSession,
   maxLeaseCapacity,
   maxLeases,

@@ -10,7 +10,6 @@
  */
 
 import type { Steps } from "@quorate/base/pure";
-import type { sessionCommands } from "@quorate/protocol";
 import {
   type CommandOf,
   type CommandResult,
@@ -18,14 +17,17 @@ import {
   type GrantEnd,
   maxSessions,
   type SessionRef,
+  type sessionCommands,
 } from "@quorate/protocol";
 import { dropResponses } from "../exactlyOnce.ts";
 import { returnMessages } from "../queue/handlers.ts";
 import { charge, shareRefusal } from "../quota/accounts.ts";
-import type { Acquisition, ApplyContext, Handlers } from "../state/store.ts";
 import {
+  type Acquisition,
+  type ApplyContext,
   createSession,
   entryRevision,
+  type Handlers,
   mutableSession,
   rejected,
   type SessionState,

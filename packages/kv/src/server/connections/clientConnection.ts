@@ -41,8 +41,7 @@ import type { ServerLimits } from "../limits.ts";
 import { RequestReader } from "./requestReader.ts";
 import { ResponseWriter } from "./responseWriter.ts";
 import type { UnsentResponses } from "./unsentResponses.ts";
-import type { WatchService } from "./watchService.ts";
-import { ConnectionWatches } from "./watchService.ts";
+import { ConnectionWatches, type WatchService } from "./watchService.ts";
 
 export interface ConnectionPorts {
   readonly clock: Clock;
