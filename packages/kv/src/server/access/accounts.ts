@@ -1,6 +1,6 @@
 /**
  * Counts what each user holds of the limits that all clients of this node share, on all ports. The replicated limits
- * have their own accounts (see `machine/accounts.ts`).
+ * have their own accounts (see `machine/quota/accounts.ts`).
  */
 
 import type { Notice } from "@quorate/base";
