@@ -45,7 +45,7 @@ export const mutants: Readonly<Record<string, Mutant>> = {
     options: { workload: ["machine"], nemesis: ["machine-deploy"], embedded: "all", time: 1 },
   },
   "no-fence-check": {
-    patches: [["kv/dist/machine/reads.js", "grantOf(state.leases.get(name), term)?.claimed", "true"]],
+    patches: [["kv/dist/machine/state/store.js", "grantOf(state.leases.get(name), term)?.claimed", "true"]],
     options: { workload: ["lock"], nemesis: ["pause-holder"], time: 8 },
   },
 };
