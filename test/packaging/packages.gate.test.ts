@@ -137,7 +137,7 @@ it.each([
     const cluster = await (await ${load}("quorate")).join(${JSON.stringify(options)});
     await cluster.kv.put("key", 1, { timeoutMs: 30_000 });
     await cluster.close();`);
-    // The application's thread checks the options, starts the node, and runs its client.
+    // The application's thread checks the options, starts the node, follows its status, and runs its client.
     expect(sources.filter((source) => serverSource.test(source)).sort()).toEqual([
       "node/autopilot/options.js",
       "node/claims.js",
@@ -155,6 +155,7 @@ it.each([
       "node/nodeControl.js",
       "node/options.js",
       "node/raftAdapter/tuning.js",
+      "node/status/observable.js",
       "raft/core/quorum.js",
       "raft/node/options.js",
     ]);
