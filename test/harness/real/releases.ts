@@ -135,7 +135,7 @@ const patch: readonly Edit[] = [
   [
     "client/src/admin/cluster.ts",
     "type Maintenance =",
-    `type BannerMethods = Pick<import("./api/cluster.ts").Cluster, "setBanner" | "banner">;
+    `type BannerMethods = Pick<import("../api/cluster.ts").Cluster, "setBanner" | "banner">;
     export function bannerMethods(ports: RequestPorts): BannerMethods {
       return {
         async setBanner(text: string) {
@@ -146,7 +146,7 @@ const patch: readonly Edit[] = [
       };
     } $&`,
   ],
-  ["client/src/client.ts", /^import/m, 'import { bannerMethods } from "./admin.ts";\n$&'],
+  ["client/src/client.ts", /^import/m, 'import { bannerMethods } from "./admin/cluster.ts";\n$&'],
   ["client/src/client.ts", "    upgrade:", "...bannerMethods(requestPorts), $&"],
 ];
 
