@@ -5,6 +5,7 @@ import { escapeControls, type WarningCode } from "@quorate/base";
 import type { ClusterStatus, MemberList, NodeReport } from "@quorate/client";
 import { CommandFailure, exitCodes } from "../errors.ts";
 import type { ParsedOptions } from "../optionTable.ts";
+import { print } from "../textTable.ts";
 import { type ConnectionOptions, connectionOptions, withCluster } from "./connection.ts";
 
 const pollMs = 100;
@@ -45,7 +46,7 @@ export async function runHealth(_: unknown, options: ParsedOptions): Promise<voi
     connection,
     (status) => clusterFailure(status) ?? nodeFailure(status, connection.endpoints),
   );
-  process.stdout.write(options.json ? '{"healthy":true}\n' : "healthy\n");
+  print(options, { healthy: true }, ["healthy"]);
 }
 
 /** Returns a failure if no node at `endpoints` is ready, or if a machine has diverged on one of them. */
@@ -68,7 +69,7 @@ export async function runOkToStop(_: unknown, options: ParsedOptions): Promise<v
     connectionOptions(options),
     (status, members) => safetyFailure(status) ?? quorumFailure(status, members),
   );
-  process.stdout.write(options.json ? '{"okToStop":true}\n' : "ok to stop one voter\n");
+  print(options, { okToStop: true }, ["ok to stop one voter"]);
 }
 
 /** Returns a failure if the cluster could lose its quorum when one more voter stops. */

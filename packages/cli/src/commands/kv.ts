@@ -23,7 +23,7 @@ import {
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
 import type { ParsedOptions } from "../optionTable.ts";
 import { choiceOption, durationOption, integerOption, limitOption, textOption } from "../optionValues.ts";
-import { asField } from "../textTable.ts";
+import { asField, print } from "../textTable.ts";
 import { connectionOptions, withCluster, withFencedCluster } from "./connection.ts";
 import { formatOfNewValue, noteType, valueAsLine, valueIn } from "./values.ts";
 
@@ -62,7 +62,7 @@ export async function runPut(
     return kv.put(key, replacing(entry), entry ? { ifRevision: entry.modRevision } : { ifAbsent: true });
   });
   if (inferred !== undefined) noteType(inferred, input);
-  process.stdout.write(options.json ? `${JSON.stringify({ revision })}\n` : `${revision}\n`);
+  print(options, { revision }, [revision]);
 }
 
 function requireCondition(
@@ -153,9 +153,8 @@ export async function runDelete(positionals: readonly string[], options: ParsedO
       ? kv.delete(key, condition)
       : deleteKeys(kv, options.all ? applicationKeys : [{ prefix }]),
   );
-  if (options.json) process.stdout.write(`${JSON.stringify({ deleted })}\n`);
+  print(options, { deleted }, deleted === false ? [] : [Number(deleted)]);
   if (deleted === false) throw notFound(key, "--prefix PREFIX");
-  if (!options.json) process.stdout.write(`${Number(deleted)}\n`);
 }
 
 /** All keys but the records of recipes. */
@@ -215,13 +214,13 @@ export async function runWatch(positionals: readonly string[], options: ParsedOp
   const readerGone = new AbortController();
   process.stdout.once("error", () => readerGone.abort());
   const watching: WatchOptions = { from, prevKv: options.json === true, signal: readerGone.signal };
-  const print = options.json ? eventAsJson : eventAsLine;
+  const lineOf = options.json ? eventAsJson : eventAsLine;
   return withCluster(connectionOptions(options), async (cluster) => {
     try {
       const watch = cluster.kv.watch(keys, watching);
       // Fail if no node is reachable, instead of waiting forever.
       await watch.started();
-      for await (const event of watch) process.stdout.write(`${print(event)}\n`);
+      for await (const event of watch) process.stdout.write(`${lineOf(event)}\n`);
     } catch (error) {
       if (!readerGone.signal.aborted) throw error;
     }
