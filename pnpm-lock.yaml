@@ -251,12 +251,21 @@ importers:
 
   bench:
     dependencies:
+      '@nestjs/common':
+        specifier: 'catalog:'
+        version: 11.2.14(reflect-metadata@0.2.2)(rxjs@7.8.2)(supports-color@7.2.0)
+      '@nestjs/core':
+        specifier: 'catalog:'
+        version: 11.2.14(@nestjs/common@11.2.14(reflect-metadata@0.2.2)(rxjs@7.8.2)(supports-color@7.2.0))(reflect-metadata@0.2.2)(rxjs@7.8.2)
       '@observablehq/plot':
         specifier: 'catalog:'
         version: 0.6.17
       '@quorate/client':
         specifier: workspace:*
         version: link:../packages/client
+      '@quorate/nestjs':
+        specifier: workspace:*
+        version: link:../packages/nestjs
       '@quorate/node':
         specifier: workspace:*
         version: link:../packages/node

@@ -8,12 +8,14 @@ import (
 	"log"
 	"math/rand"
 	"os"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"go.etcd.io/etcd/clientv3"
 	"go.etcd.io/etcd/clientv3/concurrency"
+	"go.etcd.io/etcd/pkg/transport"
 )
 
 type job struct {
@@ -21,6 +23,7 @@ type job struct {
 	Endpoints                                     []string
 	Callers, Connections, Keys, ValueBytes, Count int
 	Seconds, Rate                                 float64
+	Tls                                           *struct{ CaFile, CertFile, KeyFile string }
 }
 
 var ctx = context.Background()
@@ -36,12 +39,15 @@ func must[T any](value T, err error) T {
 	return value
 }
 
-func keyAt(index int) string { return fmt.Sprint("key/", 10000000+index) }
+func keyAt(index int) string { return keyIn("key/", index) }
 
 // etcd 3.4 copies its whole read buffer for each get. The buffer keeps the size of the largest burst of writes until
 // the backend commits without a key write, so the rate of gets would depend on the earlier scenarios. Granting and
 // revoking a lease causes such commits. The backend commits every 100 ms.
 func releaseReadBuffer(c *clientv3.Client) {
+	if !strings.HasPrefix(must(c.Status(ctx, c.Endpoints()[0])).Version, "3.4.") {
+		return
+	}
 	time.Sleep(300 * time.Millisecond)
 	lease := must(c.Grant(ctx, 60))
 	time.Sleep(300 * time.Millisecond)
@@ -94,13 +100,14 @@ func prepare(j job, c *clientv3.Client, pool string) func(caller, serial int) {
 		lock := concurrency.NewMutex(must(concurrency.NewSession(c, concurrency.WithTTL(3))), fmt.Sprint("hold-", j.Keys))
 		return func(_, _ int) { check(lock.Lock(ctx)) }
 	case "watch":
-		watches := make([]clientv3.WatchChan, 1000)
+		watched := fmt.Sprint("watched-", os.Getpid())
+		watches := make([]clientv3.WatchChan, j.Keys)
 		for i := range watches {
-			watches[i] = c.Watch(ctx, "watched", clientv3.WithCreatedNotify())
+			watches[i] = c.Watch(ctx, watched, clientv3.WithCreatedNotify())
 			<-watches[i]
 		}
 		return func(_, _ int) {
-			must(c.Put(ctx, "watched", value()))
+			must(c.Put(ctx, watched, value()))
 			for _, watch := range watches {
 				if len((<-watch).Events) != 1 {
 					log.Fatal("A watch ended.")
@@ -130,7 +137,7 @@ func prepare(j job, c *clientv3.Client, pool string) func(caller, serial int) {
 			}
 		}
 	}
-	panic("Unknown operation " + j.Op)
+	return store{c, value}.prepareWide(j)
 }
 
 func run(j job, operations []func(int, int)) map[string]any {
@@ -187,7 +194,12 @@ func main() {
 			continue
 		}
 		for len(clients) < j.Connections {
-			client := must(clientv3.New(clientv3.Config{Endpoints: j.Endpoints}))
+			config := clientv3.Config{Endpoints: j.Endpoints}
+			if j.Tls != nil {
+				files := transport.TLSInfo{TrustedCAFile: j.Tls.CaFile, CertFile: j.Tls.CertFile, KeyFile: j.Tls.KeyFile}
+				config.TLS = must(files.ClientConfig())
+			}
+			client := must(clientv3.New(config))
 			clients, operations = append(clients, client), append(operations, prepare(j, client, pool))
 		}
 		check(json.NewEncoder(os.Stdout).Encode(run(j, operations)))

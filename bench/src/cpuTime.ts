@@ -4,12 +4,47 @@ import { openSync, readdirSync, readFileSync, readSync } from "node:fs";
 
 const ticksPerSecond = Number(execFileSync("getconf", ["CLK_TCK"], { encoding: "utf8" }));
 
-/** Seconds of user and system time since the process began. */
-export function processorSeconds(pid: number): number {
+/** Adds the user time in the given field of `stat` to the system time that follows it. */
+function statSeconds(pid: number, field: number): number {
   const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
   // The command name is in parentheses and may contain spaces. Later fields do not.
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-  return (Number(fields[11]) + Number(fields[12])) / ticksPerSecond;
+  return (Number(fields[field]) + Number(fields[field + 1])) / ticksPerSecond;
+}
+
+/** Seconds of user and system time since the process began. */
+export function processorSeconds(pid: number): number {
+  return statSeconds(pid, 11);
+}
+
+/** Seconds of user and system time of this process's children that have ended. */
+export function childrenSeconds(): number {
+  return statSeconds(process.pid, 13);
+}
+
+/** Returns the run time of the threads that are alive, which Linux counts in nanoseconds. */
+function threadSeconds(pid: number): number {
+  let nanoseconds = 0;
+  for (const thread of readdirSync(`/proc/${pid}/task`)) {
+    try {
+      nanoseconds += Number.parseInt(readFileSync(`/proc/${pid}/task/${thread}/schedstat`, "utf8"), 10);
+    } catch (error) {
+      if (!["ENOENT", "ESRCH"].includes(String((error as NodeJS.ErrnoException).code))) throw error;
+    }
+  }
+  return nanoseconds / 1e9;
+}
+
+/** Returns a function that gives the CPU seconds that the processes have used from now on. */
+export function processorMeter(pids: readonly number[]): () => number {
+  const starts = pids.map((pid) => ({ pid, coarse: processorSeconds(pid), fine: threadSeconds(pid) }));
+  return () =>
+    starts.reduce((sum, start) => {
+      const coarse = processorSeconds(start.pid) - start.coarse;
+      const fine = threadSeconds(start.pid) - start.fine;
+      // Ticks are too coarse for a short run, but only they include the threads that have ended.
+      return sum + (fine < 0 || coarse - fine > 2 / ticksPerSecond ? coarse : fine);
+    }, 0);
 }
 
 /** Returns the combined CPU use of the processes over `seconds`, as a percentage of one core. */

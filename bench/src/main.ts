@@ -10,10 +10,12 @@ import { cell, writeOverview, writeReport, writeTables } from "./compare/report.
 import { emptyResult, type Result, type Results } from "./compare/results.ts";
 import { Runner } from "./compare/runner.ts";
 import { type Sizes, scenarios } from "./compare/scenarios.ts";
+import { wideScenarios } from "./wide/scenarios.ts";
 
 interface Options extends Sizes {
   readonly runs: number;
   readonly seconds: number;
+  readonly warmUp: number;
   readonly out: string;
   readonly peers?: string;
   readonly baseline?: string;
@@ -55,6 +57,7 @@ const command: Command = new Command("pnpm bench")
   )
   .option("--runs <count>", "interleaved runs per scenario", positive(1), 20)
   .option("--seconds <seconds>", "the duration of one run", positive(), 0.25)
+  .option("--warm-up <factor>", "multiply the limit of each warm-up", positive(), 1)
   .option("--keys <count>", "preloaded keys", positive(1_000), 100_000)
   .option("--max-keys <count>", 'the largest store of the group "keys"', positive(1_000), 1_000_000)
   .option("--soak-seconds <seconds>", 'the duration of "soak" per peer', positive(), 600)
@@ -65,9 +68,11 @@ const command: Command = new Command("pnpm bench")
   .option("--readme", "update the README's plot and the tables in docs/performance.md")
   .addHelpText("after", () => `\n${listNames()}`);
 
+const allScenarios = () => [...scenarios(command.opts<Options>()), ...wideScenarios()];
+
 function listNames(): string {
   const groups: Record<string, string> = {};
-  for (const { group, id } of scenarios(command.opts<Options>())) {
+  for (const { group, id } of allScenarios()) {
     groups[group] = `${groups[group] ?? `  ${group}:`} ${id}`;
   }
   return `Groups and scenarios:\n${Object.values(groups).join("\n")}\nStandalone, followed by its arguments: ${standalone.join(" ")}`;
@@ -78,7 +83,7 @@ const mainGroups = ["takeover", "table"];
 const [first = "", ...rest] = command.args.length > 0 ? command.args : mainGroups;
 const [names, args] = standalone.includes(first) ? [[first], rest] : [[first, ...rest], []];
 const isChosen = (...aliases: string[]): boolean => ["all", ...aliases].some((name) => names.includes(name));
-const known = scenarios(options);
+const known = allScenarios();
 for (const name of names) {
   if (!["all", "report", ...standalone, ...known.flatMap(({ id, group }) => [id, group])].includes(name)) {
     command.error(`Unknown name "${name}". ${listNames()}`);
@@ -104,14 +109,19 @@ save();
 
 const machine = `Servers and load share ${availableParallelism()} cores (${cpus()[0]?.model}), Node.js ${process.version}`;
 const method = `By default, ${options.runs} runs of ${options.seconds} s with 3 nodes, ${options.keys.toLocaleString("en-US")} keys and 256-byte values`;
-const runner = new Runner(Object.fromEntries(peers), options.runs, options.seconds);
+const runner = new Runner(Object.fromEntries(peers), options.runs, options.seconds, options.warmUp);
 const chosen = known.filter(({ id, group }) => isChosen(id, group));
 for (const [index, scenario] of chosen.entries()) {
   const { id, group, title, unit } = scenario;
   process.stderr.write(
     `[${index + 1}/${chosen.length}, ${Math.round(process.uptime())} s] ${title} (${unit}) `,
   );
-  const result = emptyResult({ group, title, unit, conditions: [machine, method] });
+  const result = emptyResult({
+    group,
+    title,
+    unit,
+    conditions: group === "wide" ? [machine] : [machine, method],
+  });
   await runner.run(scenario, result, results);
   results[id] = result;
   save();
@@ -156,7 +166,7 @@ if (options.readme) {
       .filter(({ group }) => group === name)
       .map(({ id }) => results[id] ?? command.error(`The README needs a result for ${id}.`));
   // These groups have their own sections, so they can be updated alone.
-  const separate = ["embedded", "hosts", "jobs"];
+  const separate = ["embedded", "hosts", "jobs", "wide"];
   for (const name of separate.filter((each) => Object.values(results).some(({ group }) => group === each))) {
     const rows = rowsOf(name);
     // The calls of embedded replicas have other columns than their takeovers.
@@ -164,7 +174,9 @@ if (options.readme) {
     const tables = [rows.filter((row) => !calls.includes(row)), calls].filter(({ length }) => length > 0);
     writeTables(name, tables, root);
   }
-  if (!names.every((name) => separate.includes(name))) {
+  const groupOf = (name: string): string => known.find(({ id }) => id === name)?.group ?? name;
+  const hasMain = Object.values(results).some(({ group }) => mainGroups.includes(group));
+  if (hasMain && !names.every((name) => separate.includes(groupOf(name)))) {
     writeTables("bench", mainGroups.map(rowsOf), root);
     writeOverview(results, root);
   }

@@ -6,7 +6,7 @@ import { randomBytes, randomInt } from "node:crypto";
 import { createRequire } from "node:module";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Job } from "./clients.ts";
+import type { Job } from "./job.ts";
 
 const [checkout, options] = process.argv.slice(2) as [string, string];
 const quorate: typeof import("quorate") = createRequire(`${checkout}/bench/`)("quorate");

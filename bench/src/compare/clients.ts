@@ -1,30 +1,20 @@
 /** The measured operations for each Node.js client. go/load.go has the same operations for etcd's Go client. */
 
 import assert from "node:assert";
-import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { createRequire } from "node:module";
 import { pathToFileURL } from "node:url";
 import type { Cluster, ConnectOptions, QueueOptions, StoreLimits } from "quorate";
 import { WebSocket } from "ws";
-
-export interface Job {
-  readonly op: string;
-  /** HOST:PORT of each server, with the leader first. */
-  readonly endpoints: readonly string[];
-  readonly callers: number;
-  readonly connections: number;
-  /** The number of keys or locks. For `process`, the messages that stay in the queue. For `hold-*`, the name. */
-  readonly keys: number;
-  readonly valueBytes: number;
-  /** Callers stop after `seconds`, but not before they have started `count` operations. */
-  readonly seconds: number;
-  readonly count: number;
-  /** If above 0, this many operations start per second, regardless of responses. */
-  readonly rate: number;
-  /** For `process`, how long each handler waits. */
-  readonly handlerMs?: number;
-}
+import { readOperations, writeOperations } from "../wide/storeOperations.ts";
+import {
+  leaseOperations,
+  machineOperations,
+  plainWorkers,
+  workerOperations,
+} from "../wide/workOperations.ts";
+import { below, keyAt, value } from "./data.ts";
+import type { Certificate, Job, OnClose, Operation, Operations } from "./job.ts";
 
 export interface JobQueue {
   /** Returns the number of stored messages. */
@@ -35,11 +25,17 @@ export interface JobQueue {
   clear(): Promise<unknown>;
 }
 
-export type Operation = (caller: number, serial: number) => Promise<unknown>;
-export type ClientName = "quorate" | "connection" | "postgresql" | "etcd3" | "redlock" | "bullmq" | "bare";
+export type ClientName =
+  | "quorate"
+  | "connection"
+  | "nestjs"
+  | "postgresql"
+  | "etcd3"
+  | "redlock"
+  | "bullmq"
+  | "bare";
 export interface Client {
-  /** Each function prepares an operation. The preparation is not measured. */
-  readonly operations: Record<string, () => Operation | Promise<Operation>>;
+  readonly operations: Operations;
   readonly queue?: JobQueue;
   close(): unknown;
 }
@@ -47,23 +43,22 @@ export interface Client {
 /** The TTL of every peer in the `hold-*` operations. go/load.go has the same value. */
 export const holderTtlMs = 3_000;
 
-// Use random values for fairness, because LevelDB would compress repetitive values and etcd would not.
-const pool = randomBytes(1 << 22);
-const below = (limit: number): number => Math.floor(Math.random() * limit);
-const keyAt = (index: number): string => `key/${10_000_000 + index}`;
 const key = (job: Job): string => keyAt(below(job.keys));
 const missing = "A preloaded key is missing.";
-
-function value({ valueBytes }: Job): Buffer {
-  const start = below(pool.length - valueBytes);
-  return pool.subarray(start, start + valueBytes);
-}
 
 /** BullMQ stores JSON, so both queues get text. */
 const text = (job: Job): string => value(job).toString("base64").slice(0, job.valueBytes);
 
 function crash(error: unknown): void {
   process.emit("uncaughtException", error as Error);
+}
+
+function connectOptions(endpoints: readonly string[], options: Partial<ConnectOptions> = {}): ConnectOptions {
+  return {
+    endpoints: endpoints.map((endpoint) => `${options.tls ? "wss" : "ws"}://${endpoint}`),
+    requestTimeoutMs: 60_000,
+    ...options,
+  };
 }
 
 /** Connects with the client of the given checkout, because protocols differ between checkouts. */
@@ -73,11 +68,7 @@ export async function connectTo(
   options: Partial<ConnectOptions> = {},
 ): Promise<Cluster> {
   const { connect } = await import(pathToFileURL(`${checkout}/packages/client/dist/index.js`).href);
-  return connect({
-    endpoints: endpoints.map((endpoint) => `ws://${endpoint}`),
-    requestTimeoutMs: 60_000,
-    ...options,
-  });
+  return connect(connectOptions(endpoints, options));
 }
 
 /** Returns the index of Quorate's leader, or -1, and its term. Sets the limits first, if there are any. */
@@ -85,8 +76,9 @@ export async function leaderOf(
   checkout: string,
   endpoints: readonly string[],
   limits?: Partial<StoreLimits>,
+  tls?: Certificate,
 ): Promise<{ leader: number; term: number }> {
-  await using cluster = await connectTo(checkout, endpoints);
+  await using cluster = await connectTo(checkout, endpoints, tls && { tls });
   await (limits ? cluster.setLimits(limits) : cluster.kv.get("probe"));
   const { nodes, leader, raftTerm: term } = await cluster.status();
   const ids = nodes.map(({ id }) => id).sort();
@@ -94,7 +86,7 @@ export async function leaderOf(
 }
 
 /** Each operation finishes when its work has started. The work never ends. */
-function holds(job: Job, cluster: Cluster, queueOptions: QueueOptions = {}): Client["operations"] {
+function holds(job: Job, cluster: Cluster, queueOptions: QueueOptions = {}): Operations {
   const name = `hold-${job.keys}`;
   const hold = (start: (work: () => Promise<void>) => unknown) => () => () =>
     new Promise<void>((started) => start(() => new Promise(() => started())));
@@ -120,7 +112,7 @@ async function throughFollower(job: Job, checkout: string): Promise<Client> {
   const writer = await connectTo(checkout, job.endpoints);
   const reader = await connectTo(checkout, job.endpoints.slice(1, 2));
   const put = () => writer.kv.put("followed", value(job));
-  const operations: Client["operations"] = {
+  const operations: Operations = {
     "follower-get": () => () => put().then(() => reader.kv.get("followed")),
     async "follower-watch"() {
       const watch = reader.kv.watch({ key: "followed" });
@@ -134,22 +126,61 @@ async function throughFollower(job: Job, checkout: string): Promise<Client> {
 async function quorate(job: Job, checkout: string): Promise<Client> {
   if (job.op.startsWith("hold-")) return holder(job, checkout);
   if (job.op.startsWith("follower-")) return throughFollower(job, checkout);
-  return clientOf(job, await connectTo(checkout, job.endpoints));
+  return owning(job, await connectTo(checkout, job.endpoints, job.tls && { tls: job.tls }));
+}
+
+async function nestjs(job: Job): Promise<Client> {
+  const { decoratedWorkers, injectedCluster } = await import("../wide/nestjs.ts");
+  return owning(job, await injectedCluster(connectOptions(job.endpoints)), decoratedWorkers);
+}
+
+/** Returns a client that also closes its cluster. */
+function owning(job: Job, cluster: Cluster, workersOf = plainWorkers): Client {
+  const client = clientOf(job, cluster, workersOf);
+  return {
+    ...client,
+    async close() {
+      await client.close();
+      await cluster.close();
+    },
+  };
 }
 
 /** Uses the default TTLs. The replica stays open, because it is also a server. */
 export function embedded(job: Job, replica: Cluster): Client {
-  const operations = job.op.startsWith("hold-") ? holds(job, replica) : clientOf(job, replica).operations;
-  return { operations, close() {} };
+  return job.op.startsWith("hold-")
+    ? { operations: holds(job, replica), close() {} }
+    : clientOf(job, replica);
 }
 
-function clientOf(job: Job, cluster: Cluster): Client {
+function clientOf(job: Job, cluster: Cluster, workersOf = plainWorkers): Client {
+  const closers: (() => unknown)[] = [];
+  const onClose: OnClose = (close) => closers.push(close);
+  const operations = {
+    ...basicOperations(job, cluster, onClose),
+    ...readOperations(job, cluster.kv, onClose),
+    ...writeOperations(job, cluster.kv),
+    ...leaseOperations(job, cluster, onClose),
+    ...workerOperations(job, cluster, workersOf(cluster, onClose)),
+    ...machineOperations(job, cluster),
+  };
+  const jobs = cluster.queue("backlog", { maxMessages: 1_000_000 });
+  const queue: JobQueue = {
+    size: async () => (await jobs.stats()).ready,
+    add: (length) => Promise.all(Array.from({ length }, () => jobs.send(text(job)))),
+    work: (concurrency, handler) => jobs.process(handler, { concurrency, onError: crash }),
+    clear: () => jobs.purge("ready"),
+  };
+  return { operations, queue, close: () => Promise.all(closers.map((close) => close())) };
+}
+
+function basicOperations(job: Job, cluster: Cluster, onClose: OnClose): Operations {
   const { kv } = cluster;
   const put = () => kv.put(key(job), value(job));
   const get = async () => assert(await kv.get(key(job)), missing);
   const puts = (first: number, length: number) =>
     Array.from({ length }, (_, offset) => ({ put: keyAt(first + offset), value: value(job) }));
-  const operations: Client["operations"] = {
+  return {
     put: () => put,
     async get() {
       // After a write, the client reads from the leader, as etcd's clients do here. Otherwise it picks a random node.
@@ -174,9 +205,21 @@ function clientOf(job: Job, cluster: Cluster): Client {
       return async () => assert.equal((await kv.get("versions", { revision }))?.value, "first");
     },
     async watch() {
-      const watches = Array.from({ length: 1_000 }, () => kv.watch({ key: "watched" }));
+      // Peers that share servers must not receive each other's events.
+      const watched = `watched-${process.pid}`;
+      const watches = Array.from({ length: job.keys }, () => kv.watch({ key: watched }));
+      onClose(() => Promise.all(watches.map((watch) => watch.return())));
       await Promise.all(watches.map((watch) => watch.started()));
-      return () => Promise.all([kv.put("watched", value(job)), ...watches.map((watch) => watch.next())]);
+      return async () => {
+        const [{ revision }, ...events] = await Promise.all([
+          kv.put(watched, value(job)),
+          ...watches.map((watch) => watch.next()),
+        ]);
+        assert(
+          events.every((event) => event.value?.revision === revision),
+          "A watch missed its event.",
+        );
+      };
     },
     queue() {
       const queue = cluster.queue("jobs");
@@ -186,20 +229,12 @@ function clientOf(job: Job, cluster: Cluster): Client {
       };
     },
   };
-  const jobs = cluster.queue("backlog", { maxMessages: 1_000_000 });
-  const queue: JobQueue = {
-    size: async () => (await jobs.stats()).ready,
-    add: (length) => Promise.all(Array.from({ length }, () => jobs.send(text(job)))),
-    work: (concurrency, handler) => jobs.process(handler, { concurrency, onError: crash }),
-    clear: () => jobs.purge("ready"),
-  };
-  return { operations, queue, close: () => cluster.close() };
 }
 
 async function etcd3(job: Job): Promise<Client> {
   const { Etcd3 } = await import("etcd3");
   const client = new Etcd3({ hosts: [...job.endpoints] });
-  const operations: Client["operations"] = {
+  const operations: Operations = {
     put: () => () => client.put(key(job)).value(value(job)).exec(),
     get: () => async () => assert(await client.get(key(job)).buffer(), missing),
     preload: () => (_, serial) => {
@@ -275,6 +310,7 @@ async function bare(job: Job): Promise<Client> {
 export const clients: Record<ClientName, (job: Job, checkout: string) => Promise<Client>> = {
   quorate,
   connection: (job, checkout) => holder(job, checkout, { failureDetector: "connection" }),
+  nestjs,
   postgresql,
   etcd3,
   redlock,

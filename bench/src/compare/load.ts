@@ -7,16 +7,8 @@
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { join } from "quorate";
-import {
-  type Client,
-  type ClientName,
-  clients,
-  embedded,
-  type Job,
-  type JobQueue,
-  leaderOf,
-  type Operation,
-} from "./clients.ts";
+import { type Client, type ClientName, clients, embedded, type JobQueue, leaderOf } from "./clients.ts";
+import type { Job, Operation } from "./job.ts";
 import { openTunnels } from "./tunnel.ts";
 
 export interface Timings {

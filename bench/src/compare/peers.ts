@@ -4,12 +4,14 @@ import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { build, encodeIntoCompressedBase64 } from "hdr-histogram-js";
 import type { JoinOptions } from "quorate";
-import type { ClientName, Job } from "./clients.ts";
+import type { ClientName } from "./clients.ts";
 import { hostsProbe } from "./hosts.ts";
+import type { Job } from "./job.ts";
 import type { Timings } from "./load.ts";
 import { Child, root, scratch, script } from "./processes.ts";
 import { postgresPath, quotaBytes, type ServerKind, type Servers, secondPort } from "./servers.ts";
 import { inNamespace } from "./tunnel.ts";
+import { nodePath, type Variant } from "./variants.ts";
 
 export interface PeerSpec {
   readonly server: ServerKind;
@@ -23,6 +25,10 @@ export interface PeerSpec {
   readonly isRemote?: boolean;
   /** The options of embedded replicas that differ from the defaults. */
   readonly join?: Partial<JoinOptions>;
+  /** Changes both the servers and the client. */
+  readonly variant?: Variant;
+  /** If true, the peer stands for `quorate` or `etcdctl`. Its client only writes the data. */
+  readonly isCommand?: boolean;
   /** Builds the peer's programs, and describes their versions and durability. Throws if a program is missing. */
   prepare(): string;
 }
@@ -52,11 +58,47 @@ const etcd = () => `etcd ${version("etcd")}, synced log`;
 const quorate = (checkout = root) =>
   `Quorate ${commitOf(checkout)}, default settings except a quota of ${quotaBytes / 2 ** 20} MiB, synced log`;
 
-export function peerSpecs(baseline: string | undefined): Record<string, PeerSpec> {
-  const go = () => {
-    output("go", "build", "-o", goLoad, `${root}/bench/go/load.go`);
-    return `etcd's Go client (Go ${version("go", "version")})`;
+function go(): string {
+  output("go", "build", "-o", goLoad, `${root}/bench/go/load.go`, `${root}/bench/go/wide.go`);
+  return `etcd's Go client (Go ${version("go", "version")})`;
+}
+
+function peer(
+  server: ServerKind,
+  client: PeerSpec["client"],
+  prepare: () => string,
+  checkout = root,
+): PeerSpec {
+  return { server, client, prepare, checkout };
+}
+
+/** The peers that only the group `wide` has. */
+function widePeers(): Record<string, PeerSpec> {
+  const tls = (spec: PeerSpec): PeerSpec => ({
+    ...spec,
+    variant: "tls",
+    prepare: () => `${spec.prepare()}, mutual TLS`,
+  });
+  const port = peer("quorate", "go", () => `${quorate()}, ${go()}`);
+  const etcdctl = () => `${etcd()}, etcdctl ${version("etcdctl", "version")}, data from ${go()}`;
+  const node24 = () => `${quorate()}, Node.js ${version(nodePath("node24"))}`;
+  return {
+    join: {
+      ...peer("embedded", "quorate", () => `Quorate ${commitOf(root)}, default settings, synced log`),
+      join: { machines: [new URL("../wide/records.js", import.meta.url).href] },
+    },
+    nestjs: peer("quorate", "nestjs", () => `${quorate()}, ${npm("@nestjs/core")}`),
+    node24: { ...peer("quorate", "quorate", node24), variant: "node24" },
+    tls: tls(peer("quorate", "quorate", quorate)),
+    port,
+    "port-tls": tls(port),
+    cli: { ...peer("quorate", "quorate", quorate), isCommand: true },
+    "etcd-tls": tls(peer("etcd", "go", () => `${etcd()}, ${go()}`)),
+    etcdctl: { ...peer("etcd", "go", etcdctl), isCommand: true },
   };
+}
+
+export function peerSpecs(baseline: string | undefined): Record<string, PeerSpec> {
   const gateway = () => {
     const help = output(process.execPath, `${root}/packages/quorate/bin/quorate.js`, "cluster", "--help");
     if (!help.includes("--etcd-base-port")) {
@@ -65,12 +107,6 @@ export function peerSpecs(baseline: string | undefined): Record<string, PeerSpec
     return `${quorate()}, etcd port open`;
   };
   const redis = () => `Redis ${version("redis-server")}, appendfsync always`;
-  const peer = (server: ServerKind, client: PeerSpec["client"], prepare: () => string, checkout = root) => ({
-    server,
-    client,
-    prepare,
-    checkout,
-  });
   const remote = (client: ClientName, options: string): PeerSpec => ({
     ...peer("quorate", client, () => {
       output("env", ...inNamespace, "true");
@@ -124,6 +160,7 @@ export function peerSpecs(baseline: string | undefined): Record<string, PeerSpec
     bare: peer("bare", "bare", () => `${npm("ws")}, ${npm("level")}, one sync per batch, no Raft`),
     "port-go": peer("gateway", "go", () => `${gateway()}, ${go()}`),
     "port-native": peer("gateway", "quorate", () => `${gateway()}, native client`),
+    ...widePeers(),
   };
 }
 
@@ -152,7 +189,10 @@ export class Peer {
   constructor(spec: PeerSpec, servers: Servers, replica?: number) {
     this.spec = spec;
     this.servers = servers;
-    const command = spec.client === "go" ? [goLoad] : script("load", spec.client, spec.checkout);
+    const command =
+      spec.client === "go"
+        ? [goLoad]
+        : script("load", spec.client, spec.checkout).with(0, nodePath(spec.variant));
     if (spec.server !== "embedded" && spec.server !== "hosts") {
       this.#process = new Child(spec.isRemote ? [...inNamespace, ...command, scratch] : command);
     } else if (replica !== undefined) {
@@ -165,6 +205,11 @@ export class Peer {
     return this.#process ?? this.servers.client ?? (this.servers.nodes[this.servers.afterLeader(1)] as Child);
   }
 
+  /** The servers and the load generator. */
+  get pids(): number[] {
+    return [...new Set([...this.servers.pids, this.generator.process.pid as number])];
+  }
+
   async stop(): Promise<void> {
     await this.#process?.kill();
   }
@@ -173,7 +218,7 @@ export class Peer {
   async run(given: Partial<Job>, first: number = this.servers.leader): Promise<Measured> {
     const { servers, spec } = this;
     const isEtcdClient = spec.client === "go" || spec.client === "etcd3";
-    const offset = isEtcdClient && spec.server === "gateway" ? secondPort : 0;
+    const offset = isEtcdClient && spec.server !== "etcd" ? secondPort : 0;
     // Give etcd's clients only one endpoint. Otherwise, they would also send requests through the followers.
     const others = isEtcdClient ? [] : servers.indexes.filter((index) => index !== first);
     const endpoints = [first, ...others].map((index) => servers.endpoint(index + offset));
@@ -186,7 +231,7 @@ export class Peer {
       count: 1,
       rate: 0,
     };
-    const job: Job = { ...defaults, keys: servers.keys, endpoints, ...given };
+    const job: Job = { ...defaults, keys: servers.keys, endpoints, tls: servers.certificate(0), ...given };
     const timeoutMs = (job.seconds + (["preload", "process"].includes(job.op) ? 600 : 60)) * 1_000;
     const { seconds, micros } = await this.generator.ask<Timings>(`The ${job.op} load`, job, timeoutMs);
     const histogram = build();

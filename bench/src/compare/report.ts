@@ -41,6 +41,18 @@ const overview: Record<string, [title: string, labels: Record<string, string>]> 
     },
   ],
 };
+/** The columns of the group `wide`, by peer. Each has a heading, and the peer that it is divided by. */
+const wideColumns: Record<string, [heading: string, divisor: string]> = {
+  join: ["Embedded", "etcd"],
+  quorate: ["Connected", "etcd"],
+  port: ["etcd port", "etcd"],
+  etcd: ["etcd", ""],
+  cli: ["CLI", "etcdctl"],
+  nestjs: ["NestJS", "etcd"],
+  node24: ["Node.js 24", "etcd"],
+  tls: ["TLS", "etcd-tls"],
+  "port-tls": ["etcd port, TLS", "etcd-tls"],
+};
 const legend =
   "Cells show the median and the quartiles of the runs. " +
   "A bold ratio is the median of Quorate's result divided by that peer's in the same round, with its quartiles. " +
@@ -50,11 +62,17 @@ function markdown(head: string[], rows: string[][]): string {
   return [head, head.map(() => "---"), ...rows].map((cells) => `| ${cells.join(" | ")} |`).join("\n");
 }
 
+/** Returns the peers whose results a cell divides. A peer that is not in the result leaves the ratio out. */
+function ratioOf(result: Result, peer: string): [dividend: string, divisor: string] {
+  if (result.group === "wide" && peer !== "baseline") return [peer, wideColumns[peer]?.[1] ?? ""];
+  const own = ["embedded", "hosts"].find((name) => name in result.samples) ?? "quorate";
+  return [own, peer === own ? "" : peer];
+}
+
 export function cell(result: Result, peer: string): string {
   const values = valuesOf(result, peer);
   if (values.length === 0) return result.problems[peer]?.split(":")[0] ?? "";
-  const own = ["embedded", "hosts"].find((name) => name in result.samples) ?? "quorate";
-  const ratios = peer === own ? [] : pairedRatios(result, own, peer);
+  const ratios = pairedRatios(result, ...ratioOf(result, peer));
   const ratio = ratios.length > 0 ? ` **${format(median(ratios))}×**${spread(ratios)}` : "";
   const elections = result.samples[peer]?.reduce((sum, sample) => sum + (sample.elections ?? 0), 0);
   return `${format(median(values))}${spread(values)}${ratio}${elections ? `, ${elections} elections` : ""}`;
@@ -68,6 +86,34 @@ function table(rows: Result[], peers = peersOf(rows)): string {
   return markdown(
     ["Scenario", ...peers],
     rows.map((row) => [`${row.title} (${row.unit})`, ...peers.map((peer) => cell(row, peer))]),
+  );
+}
+
+function duration(micros: number): string {
+  if (micros < 999.5) return `${format(micros)}\u00a0µs`;
+  return micros < 999_500 ? `${format(micros / 1e3)}\u00a0ms` : `${format(micros / 1e6)}\u00a0s`;
+}
+
+/** Leaves out the quartiles, and the peers that only provide a ratio. Adds a line for an elapsed time. */
+function wideTable(results: Result[]): string {
+  const rows = results.flatMap((row) => {
+    const samples = Object.entries(row.samples).map(([peer, own]) => [
+      peer,
+      own.map(({ elapsedMs }) => ({ value: 1_000 * Number(elapsedMs) })),
+    ]);
+    const elapsed = { ...row, title: `${row.title}, elapsed`, samples: Object.fromEntries(samples) };
+    return Object.values(row.samples)[0]?.[0]?.elapsedMs === undefined ? [row] : [row, elapsed];
+  });
+  const compact = (row: Result, peer: string): string => {
+    if (!(peer in row.samples)) return cell(row, peer);
+    const ratio = median(pairedRatios(row, ...ratioOf(row, peer)));
+    const times = `${ratio.toLocaleString("en-US", { maximumSignificantDigits: 2 })}×`;
+    const cost = duration(median(valuesOf(row, peer)));
+    return Number.isNaN(ratio) ? cost : `${cost} ${ratio > 1 ? `**${times}**` : times}`;
+  };
+  return markdown(
+    ["Operation", ...Object.values(wideColumns).map(([heading]) => heading)],
+    rows.map((row) => [row.title, ...Object.keys(wideColumns).map((peer) => compact(row, peer))]),
   );
 }
 
@@ -133,7 +179,8 @@ export function writeReport(results: Results, directory: string): string {
   for (const group of unique(all.map((row) => row.group))) {
     const rows = all.filter((row) => row.group === group);
     parts.push(`## ${group}`);
-    if (rows[0]?.output === undefined) {
+    if (group === "wide") parts.push(wideTable(rows), "With quartiles and all peers:", table(rows));
+    else if (rows[0]?.output === undefined) {
       writeFileSync(`${directory}/${group}.svg`, plot(rows));
       parts.push(table(rows), `![${group}](${group}.svg)`);
     } else parts.push(`\`\`\`text\n${rows[0].output}\`\`\``);
@@ -162,7 +209,9 @@ export function writeReport(results: Results, directory: string): string {
 export function writeTables(section: string, tables: Result[][], root: string): void {
   const isPublished = (peer: string): boolean => !/^(baseline|control)/.test(peer);
   const conditions = conditionsOf(tables.flat()).replace(/\n- (baseline|control).*/g, "");
-  const parts = tables.map((rows) => table(rows, peersOf(rows).filter(isPublished)));
+  const parts = tables.map((rows) =>
+    section === "wide" ? wideTable(rows) : table(rows, peersOf(rows).filter(isPublished)),
+  );
   replaceSection(
     section,
     [...parts, ...(section === "bench" ? [legend] : []), conditions].join("\n\n"),

@@ -6,6 +6,8 @@ export interface Sample {
   readonly value: number;
   /** Only in a load scenario. */
   readonly perSecond?: number;
+  /** Only if `value` is the CPU time of one long operation. */
+  readonly elapsedMs?: number;
   /** Only in `soak`. */
   readonly elections?: number;
 }

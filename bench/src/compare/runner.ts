@@ -5,7 +5,7 @@ import { Peer, type PeerSpec } from "./peers.ts";
 import type { Result, Results } from "./results.ts";
 import type { Scenario } from "./scenarios.ts";
 import { Servers, type Setup } from "./servers.ts";
-import { isLevel, maxWarmUpSeconds, sliceSeconds } from "./warmUp.ts";
+import { fixedWarmUpSeconds, isLevel, maxWarmUpSeconds, sliceSeconds } from "./warmUp.ts";
 
 const messageOf = (error: unknown): string => (error as Error).message.replace(/\s+/g, " ").slice(0, 500);
 
@@ -15,14 +15,16 @@ export class Runner {
   readonly #specs: Record<string, PeerSpec>;
   readonly #runs: number;
   readonly #seconds: number;
+  readonly #warmUpFactor: number;
   readonly #versions = new Map<string, string>();
   readonly #peers = new Map<string, Peer>();
   #setup = "";
 
-  constructor(specs: Record<string, PeerSpec>, runs: number, seconds: number) {
+  constructor(specs: Record<string, PeerSpec>, runs: number, seconds: number, warmUpFactor: number) {
     this.#specs = specs;
     this.#runs = runs;
     this.#seconds = seconds;
+    this.#warmUpFactor = warmUpFactor;
   }
 
   /** Fills in `result`. If a peer fails, its samples are discarded and the next scenario starts new servers for it. */
@@ -44,7 +46,7 @@ export class Runner {
     for (const name of Object.keys(this.#specs).filter((each) => names.includes(each))) {
       await step(name, async ({ servers }) => void (await servers.findLeader()));
     }
-    await warmUp(scenario, names, step, result, earlier);
+    await warmUp(scenario, names, step, result, earlier, this.#warmUpFactor);
     for (const name of names) await step(name, settle);
     const runs = scenario.series ? 1 : Math.min(this.#runs, scenario.maxRuns ?? Infinity);
     for (let run = 0; run < runs; run += 1) {
@@ -99,9 +101,13 @@ export class Runner {
           other.spec.checkout === spec.checkout &&
           other.spec.isControl === spec.isControl &&
           other.spec.join === spec.join &&
+          other.spec.variant === spec.variant &&
           other.spec.keys === spec.keys,
       );
-      peer = new Peer(spec, shared?.servers ?? new Servers(spec.server, spec.checkout, setup, spec.join));
+      peer = new Peer(
+        spec,
+        shared?.servers ?? new Servers(spec.server, spec.checkout, setup, spec.join, spec.variant),
+      );
       this.#peers.set(name, peer);
       if (shared === undefined) await peer.servers.start();
     }
@@ -112,23 +118,29 @@ export class Runner {
 
 /** Runs the load in turns, until the rate of each peer is level or its time is over. */
 async function warmUp(
-  { callers, measure }: Scenario,
+  { callers, feature, measure }: Scenario,
   names: readonly string[],
   step: Step,
   result: Result,
   earlier: Results,
+  factor: number,
 ): Promise<void> {
   if (callers === undefined) return;
   const rates = new Map(names.map((name): [string, number[]] => [name, []]));
+  const limits = new Map<string, number>();
   const isPending = (name: string): boolean => !(name in result.warmUpSeconds || name in result.problems);
   for (let turn = 1; names.some(isPending); turn += 1) {
     for (const [name, own] of rates) {
       // A warm peer still takes some turns, because a peer that idles becomes slow again.
-      if (!isPending(name) && turn % 5 !== 0) continue;
+      if (!isPending(name) && (feature || turn % 5 !== 0)) continue;
       await step(name, async (peer) => {
-        own.push(Number((await measure(peer, sliceSeconds, earlier)).perSecond));
-        const seconds = own.length * sliceSeconds;
-        if (isLevel(own, callers) || seconds >= maxWarmUpSeconds) result.warmUpSeconds[name] ??= seconds;
+        const limit =
+          limits.get(name) ?? factor * (feature ? fixedWarmUpSeconds(peer, feature) : maxWarmUpSeconds);
+        limits.set(name, limit);
+        const slice = Math.min(sliceSeconds, limit);
+        own.push(Number((await measure(peer, slice, earlier)).perSecond));
+        const seconds = own.length * slice;
+        if (seconds >= limit || (!feature && isLevel(own, callers))) result.warmUpSeconds[name] ??= seconds;
       });
     }
   }

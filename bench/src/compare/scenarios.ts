@@ -1,7 +1,8 @@
 /** The scenarios, in the order in which they run. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { processorSeconds } from "../cpuTime.ts";
-import { holderTtlMs, type Job } from "./clients.ts";
+import { processorMeter } from "../cpuTime.ts";
+import { holderTtlMs } from "./clients.ts";
+import type { Job } from "./job.ts";
 import { defaultCallers, type Peer } from "./peers.ts";
 import { median, type Results, type Sample, valuesOf } from "./results.ts";
 import type { Setup } from "./servers.ts";
@@ -28,6 +29,8 @@ export interface Scenario {
   readonly seconds?: number;
   /** The concurrency of a load. If set, the peers warm up first, and each sample has `perSecond`. */
   readonly callers?: number;
+  /** If set, the warm-up has a fixed length, which is shorter for a peer that has just run the same feature. */
+  readonly feature?: string;
   /** Returns a reason if the scenario cannot run. */
   skip?(results: Results): string | undefined;
   measure(peer: Peer, seconds: number, results: Results): Promise<Sample>;
@@ -258,11 +261,9 @@ function queueScenarios(): Scenario[] {
 function hostsScenarios(): Scenario[] {
   const job = { valueBytes: 64 * 1_024, keys: 100, callers: 16 };
   const measure: Row["measure"] = async (peer, seconds) => {
-    const pids = [...peer.servers.pids, peer.generator.process.pid as number];
-    const usedSeconds = (): number => pids.reduce((sum, pid) => sum + processorSeconds(pid), 0);
-    const before = usedSeconds();
+    const usedSeconds = processorMeter(peer.pids);
     const measured = await peer.run({ ...job, seconds });
-    return { value: (1_000 * (usedSeconds() - before)) / measured.operations, ...measured };
+    return { value: (1_000 * usedSeconds()) / measured.operations, ...measured };
   };
   return group(
     "hosts",
@@ -283,6 +284,7 @@ function hostsScenarios(): Scenario[] {
 
 function sharedScenarios(shared: Setup): Scenario[] {
   const port = ["quorate", "etcd", "port-go", "port-native"];
+  const watch = { op: "watch", callers: 1, keys: 1_000 };
   const atRate = (rate: number) =>
     load(`rate-${rate}`, `Put p99 at ${count(rate)}/s`, stores, { rate }, "p99Ms");
   const ofSize = (kib: number) =>
@@ -326,7 +328,7 @@ function sharedScenarios(shared: Setup): Scenario[] {
       }),
       load("mix", "90% gets, 10% puts", stores, { op: "mix" }),
       load("txn", "Transactions of one comparison and two puts", stores, { op: "txn" }),
-      load("watch", "One put to 1,000 watches, p50", stores, { op: "watch", callers: 1 }, "p50Ms"),
+      load("watch", "One put to 1,000 watches, p50", stores, watch, "p50Ms"),
       load(
         "follower-get",
         "A put and its get on a follower, p50",

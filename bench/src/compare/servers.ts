@@ -8,7 +8,9 @@ import { freePortBlock } from "quorate/internal/freePorts";
 import { memoryOf } from "../cpuTime.ts";
 import { leaderOf } from "./clients.ts";
 import { addressOf, Hosts } from "./hosts.ts";
+import type { Certificate } from "./job.ts";
 import { Child, isListening, scratch, script, until } from "./processes.ts";
+import { certificateOf, nodePath, type Variant } from "./variants.ts";
 
 /**
  * "gateway" is Quorate with its etcd port open. An "embedded" server is a load generator that calls `join()` in its own
@@ -35,6 +37,8 @@ export interface Setup {
   readonly slow?: boolean;
   /** Quorate's limits. Default: a quota of `quotaBytes`. */
   readonly limits?: Partial<StoreLimits>;
+  /** Quorate's nodes also serve the etcd port, and embedded replicas use loopback like all others. */
+  readonly isWide?: boolean;
   readonly etcdFlags?: readonly string[];
 }
 
@@ -42,6 +46,8 @@ export const quotaBytes: number = 512 * 2 ** 20;
 /** Offsets from a node's first port. The second port is etcd's peer port, or Quorate's etcd port. */
 export const secondPort = 10;
 const proxyPort = 20;
+/** With TLS, etcd serves its metrics on a plain port. */
+const metricsPort = 30;
 // Use strace to delay syncs. A preloaded library would not work, because etcd makes system calls without libc.
 function slowSync(kind: ServerKind): string[] {
   // Quorate uses pwrite64 only for its superblock, which is opened with O_DSYNC. Each such call is a sync.
@@ -52,6 +58,13 @@ function slowSync(kind: ServerKind): string[] {
 }
 const flags = (values: Record<string, unknown>): string[] =>
   Object.entries(values).flatMap(([name, value]) => [`--${name}`, String(value)]);
+
+const etcdTlsFlags = ({ caFile, certFile, keyFile }: Certificate): string[] =>
+  ["--", "--peer-"].flatMap((prefix) =>
+    [`trusted-ca-file=${caFile}`, `cert-file=${certFile}`, `key-file=${keyFile}`, "client-cert-auth"].map(
+      (flag) => prefix + flag,
+    ),
+  );
 
 /** Debian keeps the programs of PostgreSQL outside the PATH. */
 export function postgresPath(program: string): string {
@@ -81,12 +94,20 @@ export class Servers {
   readonly #setup: Setup;
   readonly #directory = mkdtempSync(join(scratch, "data-"));
   readonly #join: Partial<JoinOptions>;
+  readonly #variant: Variant | undefined;
   readonly #hosts = new Hosts();
   #base = 0;
   #proxy: Child | undefined;
 
-  constructor(kind: ServerKind, checkout: string, setup: Setup, options: Partial<JoinOptions> = {}) {
+  constructor(
+    kind: ServerKind,
+    checkout: string,
+    setup: Setup,
+    options: Partial<JoinOptions> = {},
+    variant?: Variant,
+  ) {
     this.#join = options;
+    this.#variant = variant;
     this.#kind = kind;
     this.#checkout = checkout;
     this.#setup = setup;
@@ -100,6 +121,10 @@ export class Servers {
     return this.nodes.map((node) => node.process.pid as number);
   }
 
+  certificate(index: number): Certificate | undefined {
+    return this.#variant === "tls" ? certificateOf(index) : undefined;
+  }
+
   /** Returns the mean resident memory of a node. */
   residentBytes(): number {
     return this.pids.reduce((sum, pid) => sum + memoryOf(pid).residentBytes, 0) / this.pids.length;
@@ -107,7 +132,8 @@ export class Servers {
 
   async #metrics(index: number): Promise<string> {
     const signal = AbortSignal.timeout(60_000);
-    return (await fetch(`http://${this.endpoint(index)}/metrics`, { signal })).text();
+    const endpoint = this.endpoint(index + (this.#variant === "tls" ? metricsPort : 0));
+    return (await fetch(`http://${endpoint}/metrics`, { signal })).text();
   }
 
   /** Returns the mean number of synced log writes of a Quorate node since its start. */
@@ -161,7 +187,7 @@ export class Servers {
     );
     for (const index of indexes) {
       const command = this.#command(index);
-      const isNode = command[0] === process.execPath && this.#kind !== "application";
+      const isNode = command[0] === nodePath(this.#variant) && this.#kind !== "application";
       if (isNode) command.splice(1, 0, ...tuning.nodeExecArgv(process.env.NODE_OPTIONS));
       if (this.#setup.slow) command.unshift(...slowSync(this.#kind));
       if (this.#kind === "hosts") command.unshift(...(await this.#hosts.renew(index)));
@@ -172,20 +198,23 @@ export class Servers {
       await until(this.#kind, async () => {
         if (node.process.exitCode !== null) throw new Error(`${this.#kind} exited: ${node.errors}`);
         // The client of "hosts" retries until the nodes listen.
-        return this.#kind === "hosts" || isListening(this.#base + index);
+        const isSecureEtcd = this.#kind === "etcd" && this.#variant === "tls";
+        return this.#kind === "hosts" || isListening(this.#base + index + (isSecureEtcd ? metricsPort : 0));
       });
     }
     await this.findLeader(true);
   }
 
-  /** Starts a replica in a new network namespace, and waits until its `join()` has resolved. */
+  /** Starts a replica, by default in a new network namespace, and waits until its `join()` has resolved. */
   async embed(index: number): Promise<void> {
     await this.nodes[index]?.kill();
-    const replica = new Child([...(await this.#hosts.renew(index)), ...this.#command(index)]);
+    const { isWide } = this.#setup;
+    const address = (other: number) => (isWide ? this.endpoint(other) : `${addressOf(other)}:7101`);
+    const replica = new Child([...(isWide ? [] : await this.#hosts.renew(index)), ...this.#command(index)]);
     this.nodes[index] = replica;
     const options: JoinOptions = {
       id: `n${index}`,
-      peers: Object.fromEntries(this.indexes.map((other) => [`n${other}`, `ws://${addressOf(other)}:7101`])),
+      peers: Object.fromEntries(this.indexes.map((other) => [`n${other}`, `ws://${address(other)}`])),
       dataDir: join(this.#directory, `n${index}`),
       secret: "the secret of the benchmark",
       ...this.#join,
@@ -208,7 +237,7 @@ export class Servers {
         const found = await (this.client?.ask<Awaited<ReturnType<typeof leaderOf>>>(
           "The search for a leader",
           { op: "leader", endpoints, limits },
-        ) ?? leaderOf(this.#checkout, endpoints, limits));
+        ) ?? leaderOf(this.#checkout, endpoints, limits, this.certificate(0)));
         [this.leader, this.term] = [found.leader, found.term];
       }
       return this.leader >= 0;
@@ -226,20 +255,27 @@ export class Servers {
     const id = `n${index}`;
     const dir = join(this.#directory, id);
     mkdirSync(dir, { recursive: true, mode: 0o700 });
-    const cli = [process.execPath, `${this.#checkout}/node_modules/quorate/bin/quorate.js`];
-    const peers = (scheme: string, offset: number) =>
-      this.indexes.map((other) => `n${other}=${scheme}://${this.endpoint(other + offset)}`);
+    const tls = this.certificate(index);
+    const cli = [nodePath(this.#variant), `${this.#checkout}/node_modules/quorate/bin/quorate.js`];
+    const [ws, http] = tls ? ["wss", "https"] : ["ws", "http"];
     switch (this.#kind) {
       case "quorate":
       case "hosts": {
         const isRemote = this.#kind === "hosts";
-        const listen = `ws://${isRemote ? this.endpoint(index) : `127.0.0.1:${port}`}`;
+        const listen = `${ws}://${isRemote ? this.endpoint(index) : `127.0.0.1:${port}`}`;
         const config = `${dir}.json`;
-        writeFileSync(config, JSON.stringify({ ...this.#join, ...(isRemote && { insecure: true }) }));
-        return [...cli, "node", ...flags({ id, listen, peers: peers("ws", 0), "data-dir": dir, config })];
+        const files = tls && { ca: tls.caFile, cert: tls.certFile, key: tls.keyFile };
+        const etcd = this.#setup.isWide
+          ? { listen: `${http}://${this.endpoint(index + secondPort)}` }
+          : undefined;
+        writeFileSync(
+          config,
+          JSON.stringify({ ...this.#join, ...(isRemote && { insecure: true }), tls: files, etcd }),
+        );
+        return [...cli, "node", ...flags({ id, listen, peers: this.#peers(ws, 0), "data-dir": dir, config })];
       }
       case "application": {
-        const members = Object.fromEntries(peers("ws", 0).map((peer) => peer.split("=")));
+        const members = Object.fromEntries(this.#peers("ws", 0).map((peer) => peer.split("=")));
         const options = { id, peers: members, dataDir: dir, ...this.#join };
         return script("application", this.#checkout, JSON.stringify(options));
       }
@@ -266,24 +302,37 @@ export class Servers {
           ...(index === 0 ? [this.endpoint(1), this.endpoint(2)] : []),
         );
       case "etcd":
-        return [
-          "etcd",
-          ...(this.#setup.etcdFlags ?? []),
-          ...flags({
-            name: id,
-            "data-dir": dir,
-            "listen-client-urls": `http://127.0.0.1:${port}`,
-            "advertise-client-urls": `http://${this.endpoint(index)}`,
-            "listen-peer-urls": `http://127.0.0.1:${port + secondPort}`,
-            "initial-advertise-peer-urls": `http://${this.endpoint(index + secondPort)}`,
-            "initial-cluster": peers("http", secondPort),
-            "quota-backend-bytes": 8 * 2 ** 30,
-            logger: "zap",
-            "log-level": "error",
-          }),
-        ];
+        return this.#etcdCommand(index, dir, http);
       default:
         throw new Error(`Unknown system: ${JSON.stringify(this.#kind satisfies never)}`);
     }
+  }
+
+  #peers(scheme: string, offset: number): string[] {
+    return this.indexes.map((other) => `n${other}=${scheme}://${this.endpoint(other + offset)}`);
+  }
+
+  #etcdCommand(index: number, dir: string, http: string): string[] {
+    const port = this.#base + index;
+    const tls = this.certificate(index);
+    return [
+      "etcd",
+      ...(this.#setup.etcdFlags ?? []),
+      ...(tls
+        ? [...etcdTlsFlags(tls), `--listen-metrics-urls=http://${this.endpoint(index + metricsPort)}`]
+        : []),
+      ...flags({
+        name: `n${index}`,
+        "data-dir": dir,
+        "listen-client-urls": `${http}://127.0.0.1:${port}`,
+        "advertise-client-urls": `${http}://${this.endpoint(index)}`,
+        "listen-peer-urls": `${http}://127.0.0.1:${port + secondPort}`,
+        "initial-advertise-peer-urls": `${http}://${this.endpoint(index + secondPort)}`,
+        "initial-cluster": this.#peers(http, secondPort),
+        "quota-backend-bytes": 8 * 2 ** 30,
+        logger: "zap",
+        "log-level": "error",
+      }),
+    ];
   }
 }

@@ -1,4 +1,5 @@
-/** Decides when a peer is warm. One rule applies to every load. */
+/** Decides when a peer is warm. */
+import type { Peer } from "./peers.ts";
 
 export const sliceSeconds = 0.5;
 export const maxWarmUpSeconds = 30;
@@ -17,4 +18,18 @@ export function isLevel(rates: readonly number[], callers: number): boolean {
   if (rates.length < 2 * third) return false;
   if (sum(rates) * sliceSeconds < minOperationsOfOneCaller / callers) return false;
   return sum(rates.slice(-third)) <= maxRise * sum(rates.slice(-2 * third, -third));
+}
+
+const lastFeatures = new WeakMap<Peer, string>();
+
+/**
+ * Returns the length of a peer's next warm-up, in a group with too many rows to wait until each is level. Its peers
+ * keep running, so a row only has to warm up the code that earlier rows did not run.
+ */
+export function fixedWarmUpSeconds(peer: Peer, feature: string): number {
+  const last = lastFeatures.get(peer);
+  lastFeatures.set(peer, feature);
+  // etcd is compiled ahead of time, and each command is a new process.
+  if (peer.spec.server === "etcd" || peer.spec.isCommand || last === feature) return sliceSeconds;
+  return last === undefined ? 8 : 2;
 }
