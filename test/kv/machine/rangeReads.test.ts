@@ -1,4 +1,12 @@
-import { hashState, readOnlyTransaction, revisionStatus, type StoreState } from "@quorate/kv/machine";
+import {
+  finish,
+  hashState,
+  type RangeRead,
+  readOnlyTransaction,
+  readRange,
+  revisionStatus,
+  type StoreState,
+} from "@quorate/kv/machine";
 import { type Compare, singleKeyRange, type Transaction, type TransactionOp } from "@quorate/protocol";
 import { describe, expect, it, vi } from "vitest";
 import { createLog, type Log, put, read, recordsAfter, remove, restoredCopy } from "./harness/log.ts";
@@ -33,14 +41,19 @@ function workOf({ history, pairs }: StoreState, run: (state: Partial<StoreState>
       return Reflect.get(target, name);
     },
   });
-  const scans = vi.spyOn(pairs, "records");
+  const records = pairs.records.bind(pairs);
+  const scans = vi.spyOn(pairs, "records").mockImplementation(function* (...range) {
+    for (const record of records(...range)) {
+      work += 1;
+      yield record;
+    }
+  });
   run({ history: { ...history, pages } });
-  work += scans.mock.calls.length * pairs.size;
   scans.mockRestore();
   return work;
 }
 
-describe("historical gets and counts", () => {
+describe("historical reads", () => {
   it("need less than twice the work in a store with 16 times the keys and history", () => {
     const [small = [], large = []] = [512, 8_192].map((size) => {
       const log = withKeys(size);
@@ -52,6 +65,31 @@ describe("historical gets and counts", () => {
           read({ ...log.state, ...counted }, query, () => expect.unreachable("a second step")),
         ),
       );
+    });
+    for (const [at, work] of large.entries()) expect(work).toBeLessThan(2 * (small[at] ?? 0));
+  });
+
+  it("list a page without examining the rest of the prefix, or the later writes of other keys", () => {
+    const range = { from: "a", to: "b" };
+    const [small = [], large = []] = [256, 4_096].map((size) => {
+      const log = createLog();
+      for (const prefix of ["a", "a", "z"]) {
+        for (let n = 0; n < size; n += 1) log.run(put(`${prefix}${10_000 + n}`, "v"));
+      }
+      const queries: Partial<RangeRead>[] = [
+        { range, limit: 10, revision: 2 * size },
+        // Every key of the prefix has changed since this revision.
+        { range, limit: 10, revision: size },
+        { range, limit: 10, revision: size, reverse: true },
+        // The read of `cache.waitFor()`.
+        { range, limit: 1, sortBy: "modRevision", reverse: true, minModRevision: 2 * size - 1 },
+      ];
+      return queries.map((query) => {
+        for (let n = 0; n < 8; n += 1) expect(read(log.state, query).more).toBe(true);
+        return workOf(log.state, (counted) =>
+          finish(readRange({ ...log.state, ...counted }, { ...list, ...query })),
+        );
+      });
     });
     for (const [at, work] of large.entries()) expect(work).toBeLessThan(2 * (small[at] ?? 0));
   });
@@ -82,6 +120,18 @@ describe("historical gets and counts", () => {
         expect(pairs[0]?.modRevision).toBe(states[revision]?.get(key));
         expect(read(state, { ...counting, range: { from: key, to: "k7" }, revision }, write).count).toBe(
           keys.length,
+        );
+        const page = { range: { from: key, to: "k7" }, revision, limit: 3, reverse: n % 2 === 0 };
+        const firstOf = (sorted: string[]) => (page.reverse ? sorted.toReversed() : sorted).slice(0, 3);
+        const listed = (query: Partial<RangeRead>) => read(state, query, write).pairs.map((pair) => pair.key);
+        expect(listed(page)).toEqual(firstOf(keys.toSorted()));
+        const newest = Math.max(revision, state.revision - random(20));
+        const minModRevision = newest - random(40);
+        const recent = [...(states[newest] ?? [])]
+          .filter(([each, modRevision]) => each >= key && each < "k7" && modRevision >= minModRevision)
+          .sort((a, b) => a[1] - b[1]);
+        expect(listed({ ...page, revision: newest, sortBy: "modRevision", minModRevision })).toEqual(
+          firstOf(recent.map(([each]) => each)),
         );
         write();
       }
@@ -115,6 +165,26 @@ describe("a read in a transaction", () => {
       expect(log.run(txn({ kind: "increment", key: "z", by: 1 }, op, op)).kind).toBe("tooLarge");
     }
     expect(log.state.revision).toBe(600);
+  });
+
+  it("counts the visits that release 0.1.0 counts, with or without an index", () => {
+    const log = createLog();
+    for (let n = 0; n < 1_500; n += 1) {
+      const key = `${"abc"[n % 3]}${(n * 7) % 200}`.padEnd(n % 5 === 0 ? 130 : 0, "x");
+      log.run(n % 11 === 0 ? remove(key) : put(key, "v".repeat(n % 300)));
+    }
+    const queries: Partial<RangeRead>[] = [
+      { revision: 700 },
+      { revision: 700, reverse: true },
+      { revision: 700, sortBy: "value" },
+      { sortBy: "modRevision", minModRevision: log.state.revision - 5 },
+    ];
+    const visitsOf = (query: Partial<RangeRead>): number => {
+      const meter = { visits: 0 };
+      finish(readRange(log.state, { ...list, range: { from: "b", to: "c" }, limit: 5, ...query }, meter));
+      return meter.visits;
+    };
+    for (let n = 0; n < 4; n += 1) expect(queries.map(visitsOf)).toEqual([1013, 1007, 1774, 256]);
   });
 
   it("counts a key 16 times if its value is compared with a number, and once otherwise", () => {

@@ -6,6 +6,7 @@
 import type { Steps } from "@quorate/base/pure";
 import {
   type ByteString,
+  hasSelection,
   isInRange,
   type KeyRange,
   keyAfter,
@@ -14,8 +15,8 @@ import {
   type RangeQuery,
   type Selection,
 } from "@quorate/protocol";
-import { growthAfter, replacedAfter } from "../mvcc/changeIndex.ts";
-import { changesAfter, historyView } from "../mvcc/history.ts";
+import { growthAfter, replacedAfter, searchRange } from "../mvcc/changeIndex.ts";
+import { firstAfter, historyView } from "../mvcc/history.ts";
 import { byteOrder, type PairRecord } from "../mvcc/pairRecord.ts";
 import { createOrderedMap, type OrderedMap } from "../orderedMap.ts";
 import type { StoreState } from "../state/store.ts";
@@ -47,7 +48,10 @@ interface ReadView extends Pick<StoreState, "pairs" | "history"> {
 export type RangeRead = RangeQuery & { readonly maxBytes?: number };
 export type RangeResult = ListedPairs & { readonly count?: number };
 
-/** Counts the pairs that a read examines. The total is the same on every node. */
+/**
+ * Counts the pairs that a transaction's read examines. The total decides whether the transaction is refused, so it must
+ * be the same on every node and in every release. A read with a meter therefore skips no current pair.
+ */
 export interface Meter {
   visits: number;
 }
@@ -68,18 +72,14 @@ export function* readRangeInSteps(state: StoreState, read: RangeRead): Steps<Ran
   return yield* readRange({ pairs: state.pairs.clone(), history: historyView(state.history) }, read);
 }
 
-export function* readRange(
-  view: ReadView,
-  read: RangeRead,
-  meter: Meter = { visits: 0 },
-): Steps<RangeResult> {
+export function* readRange(view: ReadView, read: RangeRead, meter?: Meter): Steps<RangeResult> {
   const { range, revision = Infinity } = read;
   if (range.to === keyAfter(range.from)) {
     const pair = yield* pairAt(view, range.from, revision);
     const page = pageOf(pair !== undefined && read.limit > 0 && passes(read, pair) ? [pair] : [], read);
     return read.count ? { ...page, count: Number(pair !== undefined) } : page;
   }
-  for (const key of view.pending?.keys() ?? []) meter.visits += visitsFor(key.length) / 4;
+  if (meter) for (const key of view.pending?.keys() ?? []) meter.visits += visitsFor(key.length) / 4;
   const page = pageOf(read.limit === 0 ? [] : yield* select(view, read, revision, meter), read);
   return read.count ? { ...page, count: yield* countAt(view, range, revision) } : page;
 }
@@ -107,47 +107,92 @@ function* select(
   view: ReadView,
   read: RangeRead,
   revision: number,
-  meter: Meter,
+  meter: Meter | undefined,
 ): Steps<Iterable<PairRecord>> {
-  const page = new PageCandidates(read);
-  let pauseAt = meter.visits + visitsPerStep;
-  for (const pair of candidates(view, read, revision, page)) {
-    meter.visits +=
-      pair === undefined ? 1 : visitsFor(pair.key.length + (read.sortBy === "value" ? pair.value.length : 0));
-    if (pair !== undefined && pair.modRevision <= revision && isLatest(view, pair) && passes(read, pair)) {
-      page.add(pair);
+  const recent = meter === undefined ? yield* selectRecent(view, read, revision) : undefined;
+  const page = recent ?? (yield* selectCurrent(view, read, revision, meter));
+  // Each later change counts as one visit, even if the index skips it.
+  if (meter) meter.visits += view.history.end - firstAfter(view.history, revision);
+  for (const changes of searchRange(view.history, page, revision)) {
+    if (changes === undefined || page.endsStep(changes.length)) yield;
+    for (const change of changes ?? []) {
+      const before = isInRange(change.key, page.range) ? change.before : undefined;
+      if (before === undefined || before.modRevision > revision) continue;
+      const moreVisits = visitsOf(read, before) - 1;
+      if (meter) meter.visits += moreVisits;
+      page.add(before);
+      if (page.endsStep(moreVisits)) yield;
     }
-    if (meter.visits < pauseAt) continue;
-    pauseAt = meter.visits + visitsPerStep;
-    yield;
   }
   return page.pairs.keys();
+}
+
+/** Selects from the current and pending pairs. */
+function* selectCurrent(
+  view: ReadView,
+  read: RangeRead,
+  revision: number,
+  meter: Meter | undefined,
+): Steps<PageCandidates> {
+  const page = new PageCandidates(read);
+  // A key that has changed since `revision` also takes a place on the page, if it existed then.
+  let places = meter === undefined && !hasSelection(read) ? read.limit : Infinity;
+  for (const pair of candidates(view, read, page)) {
+    const visits = visitsOf(read, pair);
+    if (meter) meter.visits += visits;
+    if (pair.createRevision <= revision && --places < 0) page.endWith(pair.key);
+    if (pair.modRevision <= revision && isLatest(view, pair)) page.add(pair);
+    if (page.endsStep(visits)) yield;
+  }
+  return page;
+}
+
+/**
+ * Finds the current pairs that pass `minModRevision` in the history, because a sorted read would otherwise examine its
+ * whole range. Returns undefined if the history does not reach back that far, or is more work than the range.
+ */
+function* selectRecent(
+  { pairs, history }: ReadView,
+  read: RangeRead,
+  revision: number,
+): Steps<PageCandidates | undefined> {
+  const { range, sortBy, minModRevision = 0 } = read;
+  if (sortBy === undefined || minModRevision <= history.oldestRevision) return undefined;
+  const page = new PageCandidates(read);
+  let changesLeft = pairs.count(range);
+  for (const changes of searchRange(history, page, minModRevision - 1)) {
+    if (changes === undefined || page.endsStep(changes.length)) yield;
+    for (const change of changes ?? []) {
+      if (--changesLeft < 0) return undefined;
+      const pair = isInRange(change.key, range) ? pairs.record(change.key) : undefined;
+      if (pair?.modRevision !== change.revision || pair.modRevision > revision) continue;
+      page.add(pair);
+      if (page.endsStep(visitsOf(read, pair))) yield;
+    }
+  }
+  return page;
+}
+
+function visitsOf({ sortBy }: RangeRead, { key, value }: PairRecord): number {
+  return visitsFor(key.length + (sortBy === "value" ? value.length : 0));
 }
 
 function isLatest({ pending }: ReadView, pair: PairRecord): boolean {
   return !pending?.has(pair.key) || pending.get(pair.key) === pair;
 }
 
-/**
- * Yields the current, pending and replaced pairs that may belong on the page. Yields undefined for each irrelevant
- * change in the history, so that the caller can count the work.
- */
+/** Yields the current and pending pairs that may belong on the page. */
 function* candidates(
   view: ReadView,
   { range, reverse }: RangeRead,
-  revision: number,
   page: PageCandidates,
-): Generator<PairRecord | undefined, void> {
+): Generator<PairRecord, void> {
   for (const pair of view.pairs.records(range, reverse)) {
     yield pair;
     if (page.range !== range) break;
   }
   for (const [key, pair] of view.pending ?? []) {
     if (pair !== undefined && isInRange(key, page.range)) yield pair;
-  }
-  for (const change of changesAfter(view.history, revision)) {
-    const before = isInRange(change.key, page.range) ? change.before : undefined;
-    yield before !== undefined && before.modRevision <= revision ? before : undefined;
   }
 }
 
@@ -169,6 +214,7 @@ class PageCandidates {
   readonly pairs: OrderedMap<PairRecord, undefined>;
   readonly #read: RangeRead;
   #bytes = 0;
+  #stepVisits = 0;
 
   constructor(read: RangeRead) {
     this.range = read.range;
@@ -176,9 +222,24 @@ class PageCandidates {
     this.pairs = createOrderedMap((a, b) => pairOrder(read, a, b));
   }
 
+  /** Counts work, and returns true if the read must now yield. */
+  endsStep(visits: number): boolean {
+    this.#stepVisits += visits;
+    if (this.#stepVisits < visitsPerStep) return false;
+    this.#stepVisits = 0;
+    return true;
+  }
+
+  /** Excludes the keys that follow `key` in the order of the read. */
+  endWith(key: ByteString): void {
+    this.range = this.#read.reverse ? { ...this.range, from: key } : { ...this.range, to: keyAfter(key) };
+  }
+
+  /** Ignores a pair that does not pass the read's filters. */
   add(pair: PairRecord): void {
     const { pairs } = this;
     const read = this.#read;
+    if (!passes(read, pair)) return;
     pairs.set(pair, undefined);
     this.#bytes += this.#bytesOf(pair);
     if (!this.#overflows(pairs.size, this.#bytes)) return;

@@ -37,12 +37,10 @@ const slots = new WeakMap<Change, Map<number, SummarySlot>>();
 const fanOut = 8;
 const mergedPerStep = 1_024;
 
-interface Search {
-  /** Returns true if the summary is not enough, and the search must look inside the run. */
-  enters(summary: Summary): boolean;
-  /** Returns true to end the search. */
-  visit(change: Change): boolean;
-}
+/** Yields the changes that a search must examine, in short runs and oldest first. Undefined ends a step of work. */
+type Search = Generator<readonly Change[] | undefined, void>;
+/** Returns true if the summary is not enough, and the search must look inside the run. */
+type Enters = (summary: Summary) => boolean;
 
 /** Finds the first change of `key` after `revision`. Returns the pair that this change replaced, if any. */
 export function* replacedAfter(
@@ -50,62 +48,62 @@ export function* replacedAfter(
   key: ByteString,
   revision: number,
 ): Steps<PairRecord | undefined> {
-  let pair: PairRecord | undefined;
-  yield* searchAfter(history, revision, {
-    enters: ({ keys }) => keys[lowerBound(keys, key)] === key,
-    visit(change) {
-      if (change.key !== key) return false;
-      pair = change.before;
-      return true;
-    },
-  });
-  return pair;
+  for (const changes of searchAfter(history, revision, ({ keys }) => keys[lowerBound(keys, key)] === key)) {
+    if (changes === undefined) yield;
+    const change = changes?.find((each) => each.key === key);
+    if (change !== undefined) return change.before;
+  }
+  return undefined;
 }
 
 /** Returns the number of keys in the range now, minus the number of keys in the range at `revision`. */
 export function* growthAfter(history: History, range: KeyRange, revision: number): Steps<number> {
   let growth = 0;
-  yield* searchAfter(history, revision, {
-    enters({ keys, sums }) {
-      const from = lowerBound(keys, range.from);
-      const to = range.to === "" ? keys.length : lowerBound(keys, range.to);
-      if (from < to) growth += (sums[to] as number) - (sums[from] as number);
-      return false;
-    },
-    visit(change) {
-      if (isInRange(change.key, range)) growth += growthOf(change);
-      return false;
-    },
-  });
+  const enters: Enters = ({ keys, sums }) => {
+    const from = lowerBound(keys, range.from);
+    const to = range.to === "" ? keys.length : lowerBound(keys, range.to);
+    if (from < to) growth += (sums[to] as number) - (sums[from] as number);
+    return false;
+  };
+  for (const changes of searchAfter(history, revision, enters)) {
+    if (changes === undefined) yield;
+    for (const change of changes ?? []) if (isInRange(change.key, range)) growth += growthOf(change);
+  }
   return growth;
 }
 
-/** Searches the changes after `revision`. The generator yields only if a run has no summary yet. */
-function* searchAfter(history: History, revision: number, search: Search): Steps {
+/** Yields the runs after `revision` that may change a key in `scope.range`, which may shrink during the search. */
+export function searchRange(history: History, scope: { readonly range: KeyRange }, revision: number): Search {
+  return searchAfter(history, revision, ({ keys }) => {
+    const first = keys[lowerBound(keys, scope.range.from)];
+    return first !== undefined && isInRange(first, scope.range);
+  });
+}
+
+/** Searches the changes after `revision`. It ends a step only if a run has no summary yet. */
+function* searchAfter(history: History, revision: number, enters: Enters): Search {
   for (let first = firstAfter(history, revision); first < history.end; ) {
     const left = history.end - first;
     let length = Math.min(left, shortestRun - (first % shortestRun));
     while (length >= shortestRun && first % (length * fanOut) === 0 && length * fanOut <= left) {
       length *= fanOut;
     }
-    if (yield* searchRun(history, first, length, search)) return;
+    yield* searchRun(history, first, length, enters);
     first += length;
   }
 }
 
-function* searchRun(history: History, first: number, length: number, search: Search): Steps<boolean> {
+function* searchRun(history: History, first: number, length: number, enters: Enters): Search {
   const summary = length < shortestRun ? undefined : yield* summaryOf(history, first, length);
-  if (summary !== undefined && !search.enters(summary)) return false;
-  if (length <= shortestRun) return scan(history, first, length, search.visit);
-  for (const part of partsOf(first, length)) {
-    if (yield* searchRun(history, part, length / fanOut, search)) return true;
-  }
-  return false;
+  if (summary !== undefined && !enters(summary)) return;
+  if (length <= shortestRun) yield changesOf(history, first, length);
+  else for (const part of partsOf(first, length)) yield* searchRun(history, part, length / fanOut, enters);
 }
 
-function scan(history: History, first: number, length: number, visit: Search["visit"]): boolean {
-  for (let at = first; at < first + length; at += 1) if (visit(changeAt(history, at))) return true;
-  return false;
+function changesOf(history: History, first: number, length: number): Change[] {
+  const changes: Change[] = [];
+  for (let at = first; at < first + length; at += 1) changes.push(changeAt(history, at));
+  return changes;
 }
 
 function partsOf(first: number, length: number): number[] {
@@ -121,7 +119,11 @@ function slotOf(history: History, first: number, length: number): { slot: Summar
   return { slot, isNew };
 }
 
-function* summaryOf(history: History, first: number, length: number): Steps<Summary | undefined> {
+function* summaryOf(
+  history: History,
+  first: number,
+  length: number,
+): Generator<undefined, Summary | undefined> {
   const { slot, isNew } = slotOf(history, first, length);
   if (slot.summary !== undefined) return slot.summary;
   if (isNew || length === shortestRun) {
@@ -142,11 +144,9 @@ function* summaryOf(history: History, first: number, length: number): Steps<Summ
 
 function summarize(history: History, first: number): Summary {
   const growths = new Map<ByteString, number>();
-  scan(history, first, shortestRun, (change) => {
-    const { key } = change;
-    growths.set(key, (growths.get(key) ?? 0) + growthOf(change));
-    return false;
-  });
+  for (const change of changesOf(history, first, shortestRun)) {
+    growths.set(change.key, (growths.get(change.key) ?? 0) + growthOf(change));
+  }
   const keys = [...growths.keys()].sort();
   const sums = new Int32Array(keys.length + 1);
   for (const [at, key] of keys.entries()) sums[at + 1] = (sums[at] as number) + (growths.get(key) as number);
