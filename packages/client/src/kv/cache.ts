@@ -170,13 +170,15 @@ export class Cache<T> implements KeyValueCache<T> {
     const { kv } = this.#ports;
     const keys = { prefix: this.#prefix };
     const newest = { sortBy: "modRevision", order: "descending", limit: 1, keysOnly: true } as const;
-    const { entries, revision } = await kv.list(keys, { ...newest, ...request() });
+    // The filter lets the node search its recent changes instead of the whole prefix.
+    const known = this.revision;
+    const { entries, revision } = await kv.list(keys, { ...newest, minModRevision: known + 1, ...request() });
     if (this.revision >= revision) return () => true;
     const count = await kv.count(keys, { revision, ...request() }).catch((error: unknown) => {
       // The revision alone is slower, but as correct.
       if (errorCode(error) !== "COMPACTED") throw error;
     });
-    const putRevision = entries[0]?.modRevision ?? 0;
+    const putRevision = entries[0]?.modRevision ?? known;
     return () => this.revision >= revision || (this.revision >= putRevision && this.#entries.size === count);
   }
 
