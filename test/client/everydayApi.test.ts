@@ -137,43 +137,46 @@ describe("kv.cache", () => {
     });
   });
 
-  it.each([2, 1_000])("waits for all puts and deletes so far, with a history of %i", (historyRevisions) =>
-    virtualCluster({ nodes: 1 }, async (world) => {
-      const client = world.connect("app");
-      const { kv } = client;
-      await client.setLimits({ historyRevisions });
-      for (let n = 0; n < 20; n += 1) await kv.put(`c/${n}`, 0);
-      // Delay the events, so that the cache is behind when `waitFor` asks the node.
-      const { watch } = kv;
-      vi.spyOn(kv, "watch").mockImplementation((...given) => {
-        const watcher = watch(...given);
-        const events = watcher[Symbol.asyncIterator]();
-        const next = events.next.bind(events);
-        events.next = () => next().finally(() => world.sleep(200));
-        return Object.assign(watcher, { [Symbol.asyncIterator]: () => events });
+  it.each([2, 1_000])(
+    "waits for all puts and deletes so far, with a history of %i",
+    async (historyRevisions) => {
+      await virtualCluster({ nodes: 1 }, async (world) => {
+        const client = world.connect("app");
+        const { kv } = client;
+        await client.setLimits({ historyRevisions });
+        for (let n = 0; n < 20; n += 1) await kv.put(`c/${n}`, 0);
+        // Delay the events, so that the cache is behind when `waitFor` asks the node.
+        const { watch } = kv;
+        vi.spyOn(kv, "watch").mockImplementation((...given) => {
+          const watcher = watch(...given);
+          const events = watcher[Symbol.asyncIterator]();
+          const next = events.next.bind(events);
+          events.next = () => next().finally(() => world.sleep(200));
+          return Object.assign(watcher, { [Symbol.asyncIterator]: () => events });
+        });
+        await using cache = await kv.cache("c/");
+        const lists = vi.spyOn(kv, "list");
+        for (const write of [
+          () => kv.put("c/1", 1),
+          () => kv.delete("c/2"),
+          () => kv.txn({ then: [{ delete: "c/3" }, { put: "c/new", value: 1 }] }),
+          () =>
+            kv
+              .put("c/brief", 1)
+              .then(() => kv.delete("c/4"))
+              .then(() => kv.delete("c/brief")),
+        ]) {
+          const known = cache.revision;
+          await write();
+          for (let n = 0; n < 3; n += 1) await kv.put("outside", n);
+          const { entries } = await kv.list({ prefix: "c/" });
+          expect(cache.list()).not.toEqual(entries);
+          await cache.waitFor();
+          expect(cache.list()).toEqual(entries);
+          expect(lists.mock.lastCall?.[1]?.minModRevision).toBeGreaterThan(known);
+        }
       });
-      await using cache = await kv.cache("c/");
-      const lists = vi.spyOn(kv, "list");
-      for (const write of [
-        () => kv.put("c/1", 1),
-        () => kv.delete("c/2"),
-        () => kv.txn({ then: [{ delete: "c/3" }, { put: "c/new", value: 1 }] }),
-        () =>
-          kv
-            .put("c/brief", 1)
-            .then(() => kv.delete("c/4"))
-            .then(() => kv.delete("c/brief")),
-      ]) {
-        const known = cache.revision;
-        await write();
-        for (let n = 0; n < 3; n += 1) await kv.put("outside", n);
-        const { entries } = await kv.list({ prefix: "c/" });
-        expect(cache.list()).not.toEqual(entries);
-        await cache.waitFor();
-        expect(cache.list()).toEqual(entries);
-        expect(lists.mock.lastCall?.[1]?.minModRevision).toBeGreaterThan(known);
-      }
-    }),
+    },
   );
 
   it("fails above maxBytes instead of returning outdated data", async () => {

@@ -111,13 +111,14 @@ export function resolveMachine(definition: AnyMachineDefinition): ResolvedMachin
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-/** Encodes a value as JSON. Encodes `undefined` as an empty byte array. Throws `INVALID_ARGUMENT` or `TOO_LARGE`. */
-export function encodeMachineValue(
-  value: unknown,
-  name: string,
-  maxBytes: number = maxValueBytes,
-): Uint8Array {
-  return encoder.encode(value === undefined ? "" : losslessJson(value, { name, maxBytes }));
+/** Returns the JSON of a value, or an empty text for `undefined`. Throws `INVALID_ARGUMENT` or `TOO_LARGE`. */
+export function machineText(value: unknown, name: string, maxBytes: number = maxValueBytes): string {
+  return value === undefined ? "" : losslessJson(value, { name, maxBytes });
+}
+
+/** Encodes `machineText` into a buffer of its own. For bytes that nobody keeps, `Buffer.from` is faster. */
+export function encodeMachineValue(value: unknown, name: string, maxBytes?: number): Uint8Array {
+  return encoder.encode(machineText(value, name, maxBytes));
 }
 
 export function decodeMachineValue(bytes: Uint8Array): unknown {
@@ -148,7 +149,7 @@ export function machineClient<State, Command, Result, Queries>(
     if (typeof query !== "string" || !Object.hasOwn(queries, query)) {
       throw invalidArgument(`The machine "${name}" has no query ${showValue(query)}.`);
     }
-    return { name, version, query, data: encodeMachineValue(argument, "argument") };
+    return { name, version, query, data: Buffer.from(machineText(argument, "argument")) };
   }
 
   return {

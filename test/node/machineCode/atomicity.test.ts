@@ -55,7 +55,7 @@ async function replica(definition: Code | undefined, version = 2) {
     },
     state(): string {
       work();
-      const result = host.runs.get("m")?.query(0, "show", new Uint8Array());
+      const result = host.runs.get("m")?.query(0, "show", [new Uint8Array()])?.[0];
       return JSON.parse(Buffer.from((result as MachineResult).data).toString());
     },
     install(chunks: Iterable<Uint8Array>): void {

@@ -40,7 +40,7 @@ async function replica(definition: Code, readingMs = 0) {
     warnings: () => code.get("m")?.warnings().map(toMessage).join(),
     halt: () => run.halt?.code,
     query: (name: string, argument: unknown = 0) =>
-      textOf(run.query(0, name, Buffer.from(JSON.stringify(argument)))),
+      textOf(run.query(0, name, [Buffer.from(JSON.stringify(argument))])?.[0]),
     propose(value: unknown = 1) {
       const given = {
         name: "m",

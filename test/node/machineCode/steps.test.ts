@@ -77,7 +77,7 @@ async function replica(thresholds = defaultThresholds) {
     apply,
     stored,
     warnings: () => code.get("records")?.warnings().map(toMessage).join(),
-    query: (name: string) => textOf(run.query(stored().offset, name, new Uint8Array())),
+    query: (name: string) => textOf(run.query(stored().offset, name, [new Uint8Array()])?.[0]),
     propose: (sequence: number) =>
       apply(
         { kind: "machineCommand", name: "records", version: 1, maxResultBytes: 256, data: new Uint8Array() },

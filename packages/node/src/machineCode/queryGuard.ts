@@ -158,7 +158,12 @@ function readOnly(
   refuse: () => never,
 ): unknown {
   const originals = new Map<unknown, object>();
-  const refusals: ProxyHandler<object> = {
+  const handler: ProxyHandler<object> = {
+    get: (target, key) => (isCollection(target) ? member(target, key) : property(target, key)),
+    getOwnPropertyDescriptor(target, key) {
+      const descriptor = Reflect.getOwnPropertyDescriptor(target, key);
+      return descriptor?.writable ? { ...descriptor, value: view(descriptor.value) } : descriptor;
+    },
     set: refuse,
     defineProperty: refuse,
     deleteProperty: refuse,
@@ -178,21 +183,16 @@ function readOnly(
   function create(value: object): object {
     if (types.isTypedArray(value)) count(value.buffer.byteLength / bytesPerRead);
     if (types.isDate(value) || types.isTypedArray(value)) return structuredClone(value);
-    if (isCollection(value)) return new Proxy(value, { ...refusals, get: (_, key) => member(value, key) });
+    if (isCollection(value)) return new Proxy(value, handler);
     // If the object is frozen, use a copy as the target. With a frozen target, JavaScript requires the `get` trap to
     // return the original values instead of views.
     const target = !Object.isFrozen(value) ? value : Array.isArray(value) ? [...value] : { ...value };
-    return new Proxy(target, {
-      ...refusals,
-      get(_, key) {
-        if (Array.isArray(target)) countScan(target, target.length, key);
-        return view(Reflect.get(target, key));
-      },
-      getOwnPropertyDescriptor(_, key) {
-        const descriptor = Reflect.getOwnPropertyDescriptor(target, key);
-        return descriptor?.writable ? { ...descriptor, value: view(descriptor.value) } : descriptor;
-      },
-    });
+    return new Proxy(target, handler);
+  }
+
+  function property(target: object, key: string | symbol): unknown {
+    if (Array.isArray(target)) countScan(target, target.length, key);
+    return view(Reflect.get(target, key));
   }
 
   /** Stops a long scan before it begins, because a loop that has seen views stays several times slower in V8. */

@@ -15,6 +15,7 @@ import type { AnyMachineDefinition, CommandContext } from "@quorate/client";
 import {
   decodeMachineValue,
   encodeMachineValue,
+  machineText,
   type ResolvedMachine,
   resolveMachine,
 } from "@quorate/client/internal";
@@ -23,11 +24,11 @@ import {
   type MachineCode,
   type MachineDigest,
   type MachineInstance,
-  type QueryRefusal,
+  type QueryResult,
   type StoredCommand,
   smallImageBytes,
 } from "@quorate/kv/machine";
-import { type MachineResult, maxValueBytes } from "@quorate/protocol";
+import type { MachineResult } from "@quorate/protocol";
 import { maxFeatures } from "@quorate/raft";
 import { withToJson } from "./earlierResults.ts";
 import { isExhaustion, isTimeout, messageOf } from "./limitedRun.ts";
@@ -35,7 +36,7 @@ import { importDefault } from "./machineModule.ts";
 import { changeRefusal, QueryGuard } from "./queryGuard.ts";
 import { isChangedCopy, ReducerError, reducerRemedy } from "./reducerCheck.ts";
 import { hashMachineState, loadState, saveState } from "./savedState.ts";
-import { MachineSupervisor } from "./supervisor.ts";
+import { MachineSupervisor, sharedQueryMs } from "./supervisor.ts";
 
 /** A definition, or the URL of a module whose default export is a definition. */
 export type MachineSource = AnyMachineDefinition | URL | string;
@@ -102,7 +103,11 @@ function checkResult(
   const isCopy = hash !== undefined && isChangedCopy(result, state, () => decodeMachineValue(data));
   if (isCopy && smallHashOf(state) === hash) throw new ReducerError();
   try {
-    return encodeResult(isAtomic ? result : withToJson(result), maxResultBytes);
+    return encodeMachineValue(
+      ignoringRejection(isAtomic ? result : withToJson(result)),
+      "result",
+      maxResultBytes,
+    );
   } catch (cause) {
     // This is how a reducer fails whose state is large or is not JSON.
     if (typeof result !== "object" || result?.constructor !== (state as object).constructor) throw cause;
@@ -110,11 +115,11 @@ function checkResult(
   }
 }
 
-function encodeResult(result: unknown, maxBytes: number): Uint8Array {
+function ignoringRejection(result: unknown): unknown {
   // A promise is an invalid result, so encoding it throws. If the promise rejects, ignore the error, because an
   // unhandled rejection would crash the process.
   if (types.isPromise(result)) result.catch(() => {});
-  return encodeMachineValue(result, "result", maxBytes);
+  return result;
 }
 
 /**
@@ -182,6 +187,8 @@ function* start(supervisor: MachineSupervisor, image: readonly Uint8Array[]): St
 
 /** Starting a time limit is expensive, so commands that start within this time share one. */
 const sharedLimitMs = 5;
+/** No further call of a query starts in a step whose results have this size. */
+const queryStepBytes = 65_536;
 /** The average number of lines that one corruption check may hash. A larger state is hashed less often. */
 const linesPerCheck = 50;
 
@@ -315,31 +322,60 @@ class GuardedMachine implements MachineInstance {
     return hash;
   }
 
-  query(name: string, argument: Uint8Array): MachineResult | QueryRefusal {
-    const guard = new QueryGuard(this.#loaded.state);
-    const result = this.#query(guard, name, argument);
-    if (!guard.isLifted) return result;
+  query(name: string, inputs: readonly Uint8Array[]): QueryResult[] {
+    const { results, guard } = this.#query(name, inputs);
+    if (!guard?.isLifted) return results;
     this.uncheckedQueries += 1;
     this.#hash = undefined;
     this.#supervisor.ranUnchecked(name);
-    if (!guard.findsChange()) return result;
+    if (!guard.findsChange()) return results;
     this.isChanged = true;
     this.#supervisor.reportChangingQuery(name);
-    return failure(new TypeError(changeRefusal), this.#loaded.definition.maxResultBytes);
+    return results.with(-1, failure(new TypeError(changeRefusal), this.#loaded.definition.maxResultBytes));
   }
 
-  #query(guard: QueryGuard, name: string, argument: Uint8Array): MachineResult | QueryRefusal {
+  /** Also returns the guard of the last call. No call follows one that may have changed the state. */
+  #query(
+    name: string,
+    inputs: readonly Uint8Array[],
+  ): { results: QueryResult[]; guard: QueryGuard | undefined } {
+    const supervisor = this.#supervisor;
     const { queries, maxResultBytes } = this.#loaded.definition;
-    const run = (state: unknown): Uint8Array =>
-      encodeResult(queries[name]?.(state, decodeMachineValue(argument) as never), maxValueBytes);
+    const results: QueryResult[] = [];
+    let guard: QueryGuard | undefined;
+    // The call that an error belongs to. The time limit can also end a call that has just added its result.
+    let at = 0;
+    let bytes = 0;
+    const hasNext = (): boolean =>
+      results.length < inputs.length && bytes < queryStepBytes && !guard?.isLifted;
+    const run = (state: unknown): string =>
+      machineText(
+        ignoringRejection(queries[name]?.(state, decodeMachineValue(inputs[at] as Uint8Array) as never)),
+        "result",
+      );
+    const runSome = (): void => {
+      const endMs = performance.now() + sharedQueryMs;
+      do {
+        at = results.length;
+        guard = new QueryGuard(this.#loaded.state);
+        const data = Buffer.from(guard.run(run, supervisor.trusts(name)));
+        bytes += data.length;
+        results.push({ kind: "machineResult", failed: false, data, reservedBytes: data.length });
+      } while (hasNext() && performance.now() < endMs);
+    };
+    // As for commands, the step is measured on the node's clock.
+    const stepEndMs = supervisor.clock.nowMs() + sharedQueryMs;
     try {
       if (!Object.hasOwn(queries, name)) throw new TypeError(`There is no query ${JSON.stringify(name)}.`);
-      const data = this.#supervisor.query(name, () => guard.run(run, this.#supervisor.trusts(name)));
-      if ("kind" in data) return data;
-      return { kind: "machineResult", failed: false, data, reservedBytes: data.length };
+      do {
+        at = results.length;
+        const refusal = supervisor.query(name, runSome);
+        if (refusal !== undefined) return { results: [...results.slice(0, at), refusal], guard };
+      } while (hasNext() && supervisor.clock.nowMs() < stepEndMs);
     } catch (error) {
-      return failure(error, maxResultBytes);
+      results[at] = failure(error, maxResultBytes);
     }
+    return { results, guard };
   }
 
   *save(): Steps<Uint8Array[] | undefined> {

@@ -8,6 +8,8 @@ import { isTimeout, messageOf, runWithin } from "./limitedRun.ts";
 import { changeRefusal } from "./queryGuard.ts";
 import { withStrayErrors } from "./strayErrors.ts";
 
+/** Starting a time limit is expensive, so calls of a query that start within this time share one. */
+export const sharedQueryMs = 1;
 /** The time limit for queries after one has run out of time. Fast queries keep working under this limit. */
 const reducedLimitMs = 20;
 /** How much longer a restriction lasts than the time that was lost. */
@@ -157,15 +159,20 @@ export class MachineSupervisor {
     return description;
   }
 
-  /** Runs a query, unless queries that ran out of time have had their share of the node's time. */
-  query(query: string, fn: () => Uint8Array): Uint8Array | QueryRefusal {
+  /**
+   * Runs calls of a query, unless queries that ran out of time have had their share of the node's time. Each call that
+   * `fn` starts within `sharedQueryMs` has the full time limit.
+   */
+  query(query: string, fn: () => void): QueryRefusal | undefined {
     const { name: machine, timeoutMs } = this.definition;
     const warning = this.#queryWarning();
     const refusal = warning && ({ kind: "refused", message: warning.message } as const);
     if (refusal !== undefined && this.clock.nowMs() < (this.#refusedUntilMs.get(query) ?? 0)) return refusal;
     const shortMs = Math.min(timeoutMs, reducedLimitMs);
+    const limitMs = refusal === undefined ? timeoutMs : shortMs;
     try {
-      return this.runLimited(`running the query "${query}"`, refusal === undefined ? timeoutMs : shortMs, fn);
+      this.runLimited(`running the query "${query}"`, limitMs + sharedQueryMs, fn);
+      return undefined;
     } catch (err) {
       if (!isTimeout(err)) throw err;
       const nowMs = this.clock.nowMs();
@@ -175,7 +182,7 @@ export class MachineSupervisor {
       if (refusal !== undefined) return refusal;
       this.#reduced = { query, untilMs: nowMs + timeoutMs * backoffFactor };
       this.logger.warn({ machine, query, timeoutMs }, "A query of a machine ran out of time.");
-      throw err;
+      throw new Error(`Script execution timed out after ${timeoutMs}ms`, { cause: err });
     }
   }
 

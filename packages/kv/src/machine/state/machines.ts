@@ -47,6 +47,8 @@ export interface QueryRefusal {
   readonly message: string;
 }
 
+export type QueryResult = MachineResult | QueryRefusal;
+
 export interface MachineDigest {
   readonly results: number;
   /** 0 if it was not computed. */
@@ -61,8 +63,11 @@ export interface MachineInstance {
    * another node may complete that command. The instance is then unusable. Stops after a command that sets `isChanged`.
    */
   apply(commands: readonly StoredCommand[], results: MachineResult[]): void;
-  /** Never throws. If the query fails, the result describes the failure. */
-  query(name: string, argument: Uint8Array): MachineResult | QueryRefusal;
+  /**
+   * Calls a query with as many of the `inputs` as fit in one step, at least one, and returns the results in order.
+   * Never throws. If a call fails, its result describes the failure, and is the last one.
+   */
+  query(name: string, inputs: readonly Uint8Array[]): QueryResult[];
   /** Returns undefined and sets `saveFailure` if the state would not survive a snapshot unchanged. */
   save(): Steps<Uint8Array[] | undefined>;
   /** Returns the digests for the corruption check with the given number. Check 0 always hashes the state. */

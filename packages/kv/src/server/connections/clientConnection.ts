@@ -37,6 +37,7 @@ import type { WriteCost } from "../costs/weights.ts";
 import { unknownRequest } from "../errors.ts";
 import type { RequestContext, Respond, UnaryRequest } from "../handlers/context.ts";
 import type { RequestHandler } from "../handlers/dispatch.ts";
+import { isSameQuery, type ReadyQuery } from "../handlers/machines.ts";
 import type { ServerLimits } from "../limits.ts";
 import { RequestReader } from "./requestReader.ts";
 import { ResponseWriter } from "./responseWriter.ts";
@@ -97,6 +98,8 @@ const drainIntervalMs = 20;
 const minDenialTimeoutMs = 2_000;
 /** Well below the time after which a client that waits for a response gives up a silent connection. */
 const maxSilenceMs = 300;
+/** How many of the oldest waiting queries may share a step. */
+const maxQueriesPerStep = 128;
 
 export class ClientConnection {
   readonly #ports: ConnectionPorts;
@@ -104,6 +107,8 @@ export class ClientConnection {
   readonly #requests: InFlightMap<string, Pending> = new InFlightMap();
   /** Requests that wait for a change. They have their own timers and do not delay a shutdown. */
   readonly #waits: InFlightMap<string, Pending> = new InFlightMap();
+  /** The requests in `#requests` that are queries of a machine, and wait only for their turn. */
+  readonly #queries: InFlightMap<string, { pending: Pending; query: ReadyQuery }> = new InFlightMap();
   readonly #watches: ConnectionWatches;
   readonly #reader: RequestReader;
   readonly #writer: ResponseWriter;
@@ -313,6 +318,7 @@ export class ClientConnection {
         confirm: this.#confirm,
         respond: (response) => this.#respond(pending, response),
         read: (read) => this.#read(pending, read),
+        query: (query) => this.#query(pending, query),
         write: (cost, propose) => this.#write(pending, cost, propose),
       });
     };
@@ -423,6 +429,36 @@ export class ClientConnection {
     });
   }
 
+  #query(pending: Pending, query: ReadyQuery): void {
+    if (this.#requests.get(pending.key) !== pending) return;
+    this.#queries.set(pending.key, { pending, query });
+    // The queue could run the query at once, before the others that become ready in this turn.
+    void Promise.resolve().then(() => this.#read(pending, () => this.#answerQueries(pending, query)));
+  }
+
+  /**
+   * Runs a query together with the waiting calls of the same query, because starting a time limit is expensive. No
+   * response is kept: one without room is discarded, and its request runs again in its own turn. Returns the response
+   * to `pending`, so that `#read` can wait for room.
+   */
+  #answerQueries(pending: Pending, query: ReadyQuery): ResponseBody {
+    const group = [pending];
+    const others: ReadyQuery[] = [];
+    let seen = 0;
+    for (const each of this.#queries.values()) {
+      if (++seen > maxQueriesPerStep) break;
+      if (each.pending === pending || !isSameQuery(each.query, query)) continue;
+      group.push(each.pending);
+      others.push(each.query);
+    }
+    const responses = this.#ports.handler.query(query, others);
+    for (const [at, response] of responses.entries()) {
+      if (!this.#writer.hasRoom(responseBytes(response))) break;
+      this.#respond(group[at] as Pending, response);
+    }
+    return responses[0];
+  }
+
   #write(
     pending: Pending,
     costOf: () => WriteCost,
@@ -468,6 +504,7 @@ export class ClientConnection {
     const table = this.#tableOf(pending);
     if (table.get(pending.key) !== pending) return false;
     table.delete(pending.key);
+    this.#queries.delete(pending.key);
     this.#count(pending, -1);
     pending.step = undefined;
     pending.cancel?.();

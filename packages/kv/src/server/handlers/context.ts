@@ -2,6 +2,7 @@ import type { QuorateError, Steps, WorkQueue } from "@quorate/base";
 import type { RequestBody, ResponseBody, WatchMessage } from "@quorate/protocol";
 import type { Guard } from "../access/guard.ts";
 import type { WriteCost } from "../costs/weights.ts";
+import type { ReadyQuery } from "./machines.ts";
 
 export type Respond = (body: ResponseBody) => void;
 
@@ -17,6 +18,8 @@ export interface RequestContext {
   readonly respond: Respond;
   /** Responds with the result of `read` when the time and memory budgets allow. `read` may run any number of times. */
   readonly read: (read: () => ResponseBody | Steps<ResponseBody>) => void;
+  /** Like `read`, for the query of a machine. It may share a step with other queries of the connection. */
+  readonly query: (query: ReadyQuery) => void;
   /**
    * Checks a permission again after this node has applied every acknowledged change of users and roles. Calls `done`
    * once, with no error if `lacks` then returns undefined.

@@ -178,21 +178,38 @@ export function whenCaughtUp(
   else void run.caughtUp().then(() => ready(offset));
 }
 
-/** Runs a query on a state that includes the commands up to `offset`. */
+/** A query that must run on a state that includes the commands up to `offset`. */
+export interface ReadyQuery {
+  readonly body: Omit<MachineQuery, "kind" | "consistency">;
+  readonly offset: number;
+}
+
+/** Returns true if the queries differ only in their arguments. */
+export function isSameQuery({ body: a }: ReadyQuery, { body: b }: ReadyQuery): boolean {
+  return a.name === b.name && a.query === b.query && a.version === b.version;
+}
+
+/** Answers the first query, and as many of the `others` as fit in the same step. `isSameQuery` must hold for them. */
 export function queryMachine(
   { store, runs }: MachineHost,
-  { name, version, query, data }: Omit<MachineQuery, "kind" | "consistency">,
-  offset: number,
+  first: ReadyQuery,
+  others: readonly ReadyQuery[],
   failed: (error: QuorateError) => ResponseBody,
-): ResponseBody {
+): [ResponseBody, ...ResponseBody[]] {
+  const { name, version, query } = first.body;
+  const all = [first, ...others];
+  const offset = Math.max(...all.map((each) => each.offset));
+  const inputs = all.map(({ body }) => body.data);
   const problem = (machineProblem(store, name, version) ?? runs.get(name)?.halt)?.message;
-  const result = problem === undefined ? runs.get(name)?.query(offset, query, data) : undefined;
-  // `OVERLOADED` keeps the client on this node, so that its query does not block the other nodes too.
-  if (result?.kind === "refused") {
-    return failed(new QuorateError("OVERLOADED", result.message, { retryable: true }));
+  const results = problem === undefined ? runs.get(name)?.query(offset, query, inputs) : undefined;
+  if (results === undefined) {
+    // `UNAVAILABLE` makes the client try another node.
+    const message = problem ?? `This node is loading the machine "${name}".`;
+    return [failed(new QuorateError("UNAVAILABLE", message, { retryable: true }))];
   }
-  if (result !== undefined) return { kind: "executed", result };
-  // `UNAVAILABLE` makes the client try another node.
-  const message = problem ?? `This node is loading the machine "${name}".`;
-  return failed(new QuorateError("UNAVAILABLE", message, { retryable: true }));
+  return results.map((result): ResponseBody => {
+    if (result.kind !== "refused") return { kind: "executed", result };
+    // `OVERLOADED` keeps the client on this node, so that its query does not block the other nodes too.
+    return failed(new QuorateError("OVERLOADED", result.message, { retryable: true }));
+  }) as [ResponseBody, ...ResponseBody[]];
 }

@@ -21,7 +21,7 @@ import {
   type MachineDigest,
   type MachineInstance,
   machineProblem,
-  type QueryRefusal,
+  type QueryResult,
   replaceBase,
   type StoredCommand,
   type StoreState,
@@ -182,16 +182,16 @@ export class MachineRun {
   }
 
   /** Returns undefined unless the running state includes the commands up to `offset`. */
-  query(offset: number, name: string, argument: Uint8Array): MachineResult | QueryRefusal | undefined {
+  query(offset: number, name: string, inputs: readonly Uint8Array[]): QueryResult[] | undefined {
     if (this.#running === undefined || this.offset < offset) return undefined;
     const { instance } = this.#running;
     const { uncheckedQueries } = instance;
-    const result = instance.query(name, argument);
+    const results = instance.query(name, inputs);
     if (instance.isChanged) {
       this.#discard();
       this.wake();
     } else if (instance.uncheckedQueries > uncheckedQueries) this.#scheduleCheck(name);
-    return result;
+    return results;
   }
 
   /** A machine that gets few commands would otherwise take no image, and never be compared with a replay. */

@@ -96,7 +96,7 @@ export class Machines implements Feature<"machines"> {
       const restoration = copy.machine.restore();
       for (const chunk of writeContent(viewOf(own))) restoration.add(chunk);
       restoration.finish();
-      const result = copy.runs.get(chain.name)?.query(0, "hash", new Uint8Array(0));
+      const result = copy.runs.get(chain.name)?.query(0, "hash", [new Uint8Array(0)])?.[0];
       const hash = result?.kind === "machineResult" && Number(decodeUtf8(result.data));
       assert(
         hash === this.#hashes.at(-1),
