@@ -204,3 +204,25 @@ it("lists the URLs of all members, and moves the leadership", () =>
       { leader: targetID, header: { member_id: targetID } },
     ]);
   }));
+
+it("a watch that catches up gets many whole revisions in a response, in order, and then one at a time", () =>
+  virtualCluster({}, async (world) => {
+    const values = Array.from({ length: 60 }, (_, at) => new Uint8Array(at === 30 ? 5_000 : 2_000));
+    const revisions: unknown[] = [];
+    const put = async (value: Uint8Array) =>
+      revisions.push(
+        (await callNode(world, "n1", "Put", { key: "k", value })).responses[0]?.header?.revision,
+      );
+    for (const value of values) await put(value);
+    const create_request = { key: "k", start_revision: revisions[0] as number };
+    const { responses } = await callNode(world, "n1", "Watch", { create_request });
+    await world.sleep(100);
+    await Promise.all([put(new Uint8Array(1)), put(new Uint8Array(1))]);
+    await world.sleep(100);
+    const received = responses.slice(1).map(({ events = [] }) => events.map(({ kv }) => kv?.mod_revision));
+    expect(received.flat()).toEqual(revisions);
+    expect(received.map(({ length }) => length)).toEqual([15, 15, 1, 15, 14, 1, 1]);
+    expect(responses.slice(1).map(({ header }) => header?.revision)).toEqual(
+      received.map((all) => all.at(-1)),
+    );
+  }));

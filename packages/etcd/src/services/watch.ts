@@ -13,6 +13,11 @@ import type { Call, Handler } from "./call.ts";
 import type { Context } from "./context.ts";
 import { keyValueOf, rangeOf } from "./kv.ts";
 
+interface Part {
+  readonly events: Message<"Event">[];
+  bytes: number;
+}
+
 interface Watch {
   readonly id: bigint;
   readonly source: BackendWatch;
@@ -22,7 +27,7 @@ interface Watch {
   readonly wantsEvents: boolean;
   isIdle: boolean;
   /** The events of a revision whose last part has not arrived yet, in one part for each response. */
-  readonly parts: { readonly events: Message<"Event">[]; bytes: number }[];
+  readonly parts: Part[];
   partsBytes: number;
 }
 
@@ -33,6 +38,11 @@ const progressRetryMs = 20;
 const memoryRetryMs = 100;
 const maxProgressDue = 1_024;
 const maxCompactedIds = 1_024;
+/** Held events do not count as unsent bytes yet, so only small revisions are held, and only a few on each stream. */
+const maxHeldRevisionBytes = 4_096;
+const maxHeldBytes = 32_768;
+/** The `sizeOf` of a response without its events. */
+const envelopeBytes = 128;
 
 export class WatchStream implements Handler<"Watch"> {
   readonly #context: Context;
@@ -46,6 +56,9 @@ export class WatchStream implements Handler<"Watch"> {
   #nextId = 0n;
   /** For each unanswered progress request, the store's revision when the request arrived. */
   readonly #progressDue: number[] = [];
+  /** As in etcd, a watch that catches up gets several revisions in one response. They wait here for at most a turn. */
+  readonly #held = new Map<Watch, Part & { revision: number }>();
+  #heldBytes = 0;
   #isResuming = false;
   readonly #scope: AbortScope = new AbortScope();
   readonly #retryTimer: Timer;
@@ -201,11 +214,37 @@ export class WatchStream implements Handler<"Watch"> {
     const parts = watch.parts.splice(0);
     watch.partsBytes = 0;
     watch.isIdle = false;
-    for (const part of parts) {
-      const response = { header: this.#context.header(revision), watch_id: watch.id };
-      const fragment = part !== parts.at(-1);
-      this.#call.send({ ...response, events: part.events, fragment }, sizeOf(response) + part.bytes);
+    const [first] = parts;
+    if (!watch.source.isLive && parts.length === 1 && first && first.bytes <= maxHeldRevisionBytes) {
+      this.#hold(watch, revision, first);
+      return;
     }
+    this.#sendHeld();
+    for (const part of parts) this.#sendEvents(watch, revision, part, part !== parts.at(-1));
+  }
+
+  #hold(watch: Watch, revision: number, { events, bytes }: Part): void {
+    if (this.#held.size === 0) this.#context.backend.clock.defer(() => this.#sendHeld());
+    const held = this.#held.get(watch) ?? { events: [], bytes: 0, revision };
+    held.events.push(...events);
+    held.bytes += bytes;
+    held.revision = revision;
+    this.#held.set(watch, held);
+    this.#heldBytes += bytes;
+    if (this.#heldBytes >= maxHeldBytes) this.#sendHeld();
+  }
+
+  #sendHeld(): void {
+    if (this.#held.size === 0) return;
+    const held = [...this.#held];
+    this.#held.clear();
+    this.#heldBytes = 0;
+    for (const [watch, part] of held) this.#sendEvents(watch, part.revision, part, false);
+  }
+
+  #sendEvents({ id }: Watch, revision: number, { events, bytes }: Part, fragment: boolean): void {
+    const header = this.#context.header(revision);
+    this.#call.send({ header, watch_id: id, events, fragment }, envelopeBytes + bytes);
   }
 
   /** Tells the client that it cannot get the events up to `revision`. The client must read the keys again. */
@@ -269,6 +308,7 @@ export class WatchStream implements Handler<"Watch"> {
   }
 
   #send(response: Message<"WatchResponse">, revision?: number): void {
+    this.#sendHeld();
     this.#call.send({ header: this.#context.header(revision), ...response });
   }
 }
