@@ -8,6 +8,7 @@ describe("garbage collector tuning", () => {
     const young = "--max-semi-space-size=4";
     const old = `--max-old-space-size=${heapLimitMiB()}`;
     expect(nodeExecArgv(undefined)).toEqual([young, old, pool]);
+    expect(nodeExecArgv(undefined, true)).toEqual(["--max-semi-space-size=16", old, pool]);
     expect(nodeExecArgv("--max-old-space-size=500")).toEqual([young, pool]);
     expect(nodeExecArgv("--enable-source-maps --max-semi-space-size=16")).toEqual([old, pool]);
     expect(nodeExecArgv("--max_semi_space_size=16")).toEqual([old, pool]);

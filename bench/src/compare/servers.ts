@@ -188,7 +188,7 @@ export class Servers {
     for (const index of indexes) {
       const command = this.#command(index);
       const isNode = command[0] === nodePath(this.#variant) && this.#kind !== "application";
-      if (isNode) command.splice(1, 0, ...tuning.nodeExecArgv(process.env.NODE_OPTIONS));
+      if (isNode) command.splice(1, 0, ...tuning.nodeExecArgv(process.env.NODE_OPTIONS, this.#setup.isWide));
       if (this.#setup.slow) command.unshift(...slowSync(this.#kind));
       if (this.#kind === "hosts") command.unshift(...(await this.#hosts.renew(index)));
       this.nodes[index] = new Child(command, isNode ? tuning.nodeEnvironment(process.env) : process.env);

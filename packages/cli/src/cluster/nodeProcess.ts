@@ -39,7 +39,8 @@ const command = fileURLToPath(new URL("../../dist/bin.js", import.meta.url));
 const withoutTls = { QUORATE_TLS_CA: undefined, QUORATE_TLS_CERT: undefined, QUORATE_TLS_KEY: undefined };
 
 export const startNodeProcess: StartNode = (args, handlers) => {
-  const child = spawn(process.execPath, [...nodeExecArgv(process.env.NODE_OPTIONS), command, ...args], {
+  const flags = nodeExecArgv(process.env.NODE_OPTIONS, args.includes("--etcd-listen"));
+  const child = spawn(process.execPath, [...flags, command, ...args], {
     detached: true,
     windowsHide: true,
     stdio: ["ignore", "ignore", "pipe", "ipc"],

@@ -25,11 +25,19 @@ export function neededMemoryBytes(quotaBytes: number): number {
 
 /**
  * Returns startup flags for the sizes that the user has not set. Under load, each collection must copy most young
- * objects, so a small young generation (4 MiB per semi-space) keeps pauses short. V8 gets one helper thread instead of
- * four, because on a busy machine, its helpers keep the main thread waiting for a CPU.
+ * objects, so a small young generation (4 MiB per semi-space) keeps pauses short. A call to the etcd port allocates so
+ * much that it would often be copied twice, so `servesEtcd` allows 16 MiB. V8 gets one helper thread instead of four,
+ * because on a busy machine, its helpers keep the main thread waiting for a CPU.
  */
-export function nodeExecArgv(nodeOptions: string | undefined): readonly string[] {
-  const sizes = { "--max-semi-space-size": 4, "--max-old-space-size": heapLimitMiB(), "--v8-pool-size": 1 };
+export function nodeExecArgv(
+  nodeOptions: string | undefined,
+  servesEtcd: boolean = false,
+): readonly string[] {
+  const sizes = {
+    "--max-semi-space-size": servesEtcd ? 16 : 4,
+    "--max-old-space-size": heapLimitMiB(),
+    "--v8-pool-size": 1,
+  };
   return Object.entries(sizes)
     .filter(([flag]) => !nodeOptions?.replaceAll("_", "-").includes(flag))
     .map(([flag, size]) => `${flag}=${size}`);
