@@ -1,4 +1,4 @@
-import { InFlightMap } from "@quorate/base";
+import { InFlightList, InFlightMap } from "@quorate/base";
 import fc from "fast-check";
 import { expect, it } from "vitest";
 
@@ -25,4 +25,14 @@ it("InFlightMap behaves like a Map, also after a burst", () => {
     }),
     { numRuns: 30 },
   );
+});
+
+it("InFlightList keeps its order, and a second removal spares the value that took the place", () => {
+  const list = new InFlightList<number[]>();
+  const remove = list.add([1]);
+  list.add([2]);
+  remove();
+  list.add([3]);
+  remove();
+  expect([list.size, ...list]).toEqual([2, [2], [3]]);
 });

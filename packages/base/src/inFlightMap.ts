@@ -57,3 +57,24 @@ export class InFlightMap<Key extends number | string, Value extends object> {
 }
 
 const maxIdleSlots = 256;
+
+/** Like `InFlightMap`, for values that have no key. */
+export class InFlightList<Value extends object> {
+  readonly #values: InFlightMap<number, Value> = new InFlightMap();
+  #next = 0;
+
+  get size(): number {
+    return this.#values.size;
+  }
+
+  /** Returns a function that removes the value. */
+  add(value: Value): () => void {
+    const key = this.#next++;
+    this.#values.set(key, value);
+    return () => void this.#values.delete(key);
+  }
+
+  [Symbol.iterator](): Generator<Value, void> {
+    return this.#values.values();
+  }
+}

@@ -1,4 +1,5 @@
 /** Counts one request of any kind towards `etcdCalls` and `etcdBytes`, for as long as it stays in memory. */
+import type { Cancel, InFlightList } from "@quorate/base";
 import type { Account } from "../backend.ts";
 
 /** The limit on requests that their accounts have no room for. Each stays in memory until its response is read. */
@@ -15,12 +16,20 @@ export class Charge {
   readonly headerBytes: number;
   readonly #unpaid: Set<Charge>;
   readonly #discard: () => void;
+  readonly #unlist: Cancel;
   #calls = 0;
 
-  constructor(headerBytes: number, unpaid: Set<Charge>, discard: () => void) {
+  constructor(headerBytes: number, list: InFlightList<Charge>, unpaid: Set<Charge>, discard: () => void) {
+    this.#unlist = list.add(this);
     this.headerBytes = headerBytes;
     this.#unpaid = unpaid;
     this.#discard = discard;
+  }
+
+  /** Idempotent. */
+  release(): void {
+    this.#unlist();
+    this.moveTo(undefined);
   }
 
   addBytes(bytes: number): void {

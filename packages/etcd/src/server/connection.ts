@@ -2,11 +2,17 @@
 import type { EventEmitter } from "node:events";
 import type { IncomingHttpHeaders } from "node:http";
 import type { Socket } from "node:net";
-import type { Caller, Cancel, WorkQueue } from "@quorate/base";
+import { type Caller, type Cancel, InFlightList, type WorkQueue } from "@quorate/base";
 import type { HostPolicy, HttpRoutes } from "@quorate/transport/internal";
 import type { Account, Guard } from "../backend.ts";
 import type { Services } from "../services/services.ts";
 import { Charge } from "./charge.ts";
+
+export interface CallerHeaders {
+  readonly token?: string | undefined;
+  readonly host?: string | undefined;
+  readonly origin?: string | undefined;
+}
 
 export interface ConnectionPorts {
   readonly socket: Socket;
@@ -16,11 +22,7 @@ export interface ConnectionPorts {
   readonly routes: HttpRoutes;
   /** The requests of all connections that their accounts have no room for, oldest first. */
   readonly unpaid: Set<Charge>;
-  identify(headers: {
-    token?: string | undefined;
-    host?: string | undefined;
-    origin?: string | undefined;
-  }): Caller;
+  identify(headers: CallerHeaders): Caller;
   /** Makes the caller the owner of the connection. Returns false if the node or the user has too many connections. */
   attribute(guard: Guard): boolean;
   /** See `SocketBudget.hold`. */
@@ -40,14 +42,14 @@ export class Connection {
   readonly output: WorkQueue;
   /** Callbacks that each run once, when the connection can send responses again. */
   readonly waiting: Set<() => void> = new Set();
-  readonly calls: Set<{ close(): void }> = new Set();
+  readonly calls: InFlightList<{ close(): void }> = new InFlightList();
   /** The number of responses that have been encoded but not yet fully written to the client. */
   writing = 0;
   /** The number of open HTTP/2 streams that do not use gRPC. */
   gatewayStreams = 0;
   /** The caller that authenticated last. A connection without an owner is anonymous, and may be evicted. */
   owner: { readonly guard: Guard; release(): void } | undefined;
-  readonly charges: Set<Charge> = new Set();
+  readonly charges: InFlightList<Charge> = new InFlightList();
   #unsentBytes = 0;
   #writtenBytes = 0;
 
@@ -56,7 +58,7 @@ export class Connection {
     this.ports = ports;
     ports.socket.once("close", () => {
       for (const call of this.calls) call.close();
-      for (const charge of this.charges) if (!charge.isCall) this.release(charge);
+      for (const charge of this.charges) if (!charge.isCall) charge.release();
     });
     const ownerOf = (): Account | undefined => this.owner?.guard.principal && this.account;
     this.input = node.scheduler.queue("io", this.failed, ownerOf);
@@ -74,16 +76,14 @@ export class Connection {
     let bytes = 0;
     // HTTP/2 also adds 32 bytes for each header.
     for (const name in headers) bytes += name.length + String(headers[name]).length + 32;
-    const charge = new Charge(bytes, this.ports.unpaid, discard);
-    this.charges.add(charge);
+    const charge = new Charge(bytes, this.charges, this.ports.unpaid, discard);
     charge.moveTo(this.account);
-    response.once("close", this.ports.hold(requestBytes + 2 * bytes));
-    response.once("close", () => charge.isCall || this.release(charge));
+    const unhold = this.ports.hold(requestBytes + 2 * bytes);
+    response.on("close", () => {
+      unhold();
+      if (!charge.isCall) charge.release();
+    });
     return charge;
-  }
-
-  release(charge: Charge): void {
-    if (this.charges.delete(charge)) charge.moveTo(undefined);
   }
 
   get account(): Account | undefined {

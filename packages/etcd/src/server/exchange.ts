@@ -48,7 +48,8 @@ export class Exchange implements Call<Method> {
   isEnded = false;
   readonly #charge: Charge;
   readonly #channel: Channel;
-  readonly #requests = new Requests();
+  readonly #unlist: Cancel;
+  readonly #requests = new Requests(() => this.#limitWait());
   #handler: Handler<Method> | undefined;
   readonly #isPublic: boolean;
   #isClosed = false;
@@ -72,7 +73,7 @@ export class Exchange implements Call<Method> {
     this.requiresLeader = channel.requiresLeader;
     this.#isPublic = connection.ports.services.isPublic(channel.method, channel.caller);
     this.queue = connection.work;
-    connection.calls.add(this);
+    this.#unlist = connection.calls.add(this);
   }
 
   /** Serves the call and never rejects. `split` yields each request of `body` together with its size on the wire. */
@@ -92,6 +93,8 @@ export class Exchange implements Call<Method> {
     };
     while (body.readableLength > 0) body.push(body.read());
     body.on("end", () => this.#requests.end()).resume();
+    // Node.js keeps a closed stream until a full garbage collection (see `InFlightMap`), but must not keep the call.
+    body.on("close", () => Object.assign(body, { push }));
     try {
       const handler = await this.#open();
       // The suspended loop keeps the last request in memory, so it stays counted until the next one replaces it.
@@ -137,12 +140,9 @@ export class Exchange implements Call<Method> {
 
   async #open(): Promise<Handler<Method>> {
     const { services, attribute } = this.connection.ports;
-    const { clock, limits } = services.backend;
+    const { limits } = services.backend;
     const { method } = this.#channel;
     if (this.connection.calls.size > limits.maxRequestsPerConnection) throw etcdError("tooManyRequests");
-    if (!isStream(method)) {
-      this.#cancelTimeout = clock.after(receiveTimeoutMs, () => this.end(etcdError("timedOut")));
-    }
     this.#handler = await services.open(method, this);
     const { guard } = this.#handler;
     if (this.isEnded) {
@@ -153,6 +153,12 @@ export class Exchange implements Call<Method> {
     this.#received(0); // Applies the limit to the bytes that arrived earlier.
     if (!this.isEnded && this.#mayUpload()) this.#resumeUpload?.();
     return this.#handler;
+  }
+
+  #limitWait(): void {
+    if (isStream(this.#channel.method)) return;
+    const { clock } = this.connection.ports.services.backend;
+    this.#cancelTimeout ??= clock.after(receiveTimeoutMs, () => this.end(etcdError("timedOut")));
   }
 
   /** Counts bytes as they arrive, so that the memory limits also apply to incomplete requests. */
@@ -276,6 +282,8 @@ export class Exchange implements Call<Method> {
       if (!next.#mayUpload()) break;
       next.#resumeUpload?.();
     }
-    if (this.#isClosed && this.connection.calls.delete(this)) this.connection.release(this.#charge);
+    if (!this.#isClosed) return;
+    this.#unlist();
+    this.#charge.release();
   }
 }

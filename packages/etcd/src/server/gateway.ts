@@ -92,9 +92,9 @@ async function serveMetrics(connection: Connection, request: Request, response: 
   const caller: Caller = isOtherAccount ? { kind: "open", address: sender.address } : sender;
   const closed = new AbortController();
   // A pipelined response does not close with its connection, but a call does.
-  const call = { close: () => void (connection.calls.delete(call) && closed.abort()) };
-  connection.calls.add(call);
-  response.once("close", call.close);
+  const close = (): void => closed.abort();
+  closed.signal.addEventListener("abort", connection.calls.add({ close }));
+  response.once("close", close);
   const result = routes({
     method: "GET",
     headers: request.headers,

@@ -15,16 +15,17 @@ import {
   type ServerHttp2Session,
   type ServerHttp2Stream,
 } from "node:http2";
-import type { Duplex } from "node:stream";
-import { nextTick, timers } from "@quorate/base";
+import { type Caller, nextTick, timers } from "@quorate/base";
 import { codes, EtcdError } from "../errors.ts";
+import { type Codec, stepBytes } from "../wire/fields.ts";
 import { protobuf } from "../wire/protobuf.ts";
 import { type Method, methods } from "../wire/schema.ts";
 import type { Charge } from "./charge.ts";
 import { type Connection, maxPipelinedRequests } from "./connection.ts";
-import { Exchange } from "./exchange.ts";
+import { type Channel, Exchange } from "./exchange.ts";
 import { serveHttp } from "./gateway.ts";
 import { HeaderFilter } from "./headerFilter.ts";
+import { type PacedSocket, sliceBytes } from "./pacing.ts";
 import { prefixBytes } from "./requests.ts";
 
 const methodsByPath = new Map<string | undefined, Method>(
@@ -61,9 +62,9 @@ const sessionOptions = {
  */
 function ignore(): void {}
 
-export function serveHttp2(connection: Connection, socket: Duplex): void {
+export function serveHttp2(connection: Connection, socket: PacedSocket): void {
   const filter = new HeaderFilter();
-  socket.prependListener("data", (chunk) => filter.apply(chunk));
+  socket.measureSlice = (input) => filter.apply(input, sliceBytes);
   const session = performServerHandshake(socket, sessionOptions);
   closeOutsideParser(session);
   session
@@ -88,12 +89,13 @@ function closeOutsideParser(session: ServerHttp2Session): void {
     if (!isClosing) timers.setImmediate(endIfIdle);
     isClosing = true;
   };
+  const closed = (): void => {
+    streams -= 1;
+    endIfIdle();
+  };
   session.on("stream", (stream) => {
     streams += 1;
-    stream.once("close", () => {
-      streams -= 1;
-      endIfIdle();
-    });
+    stream.on("close", closed);
   });
 }
 
@@ -155,15 +157,10 @@ function serve(
   stream: ServerHttp2Stream,
   { token, authorization, hasleader, "grpc-timeout": timeout }: IncomingHttpHeaders,
 ): void {
-  const exchange = new Exchange(connection, charge, {
-    codec: protobuf,
-    method,
-    // Node.js joins the values of a repeated header. Like etcd, use the first token.
-    caller: connection.ports.identify({ token: token?.toString().split(", ")[0] ?? authorization }),
-    requiresLeader: hasleader?.includes("true") === true,
-    write: (message, written) => write(stream, message, written),
-    end: (error) => finish(stream, error),
-  });
+  // Node.js joins the values of a repeated header. Like etcd, use the first token.
+  const caller = connection.ports.identify({ token: token?.toString().split(", ")[0] ?? authorization });
+  const channel = new GrpcChannel(stream, method, caller, hasleader?.includes("true") === true);
+  const exchange = new Exchange(connection, charge, channel);
   const [, amount, unit = ""] = /^(\d+)(.)$/.exec(String(timeout)) ?? [];
   const timeoutMs = Number(amount) * (unitsMs[unit] ?? Number.NaN);
   const expire = (): void => exchange.end(new EtcdError(codes.deadlineExceeded, "context deadline exceeded"));
@@ -171,17 +168,46 @@ function serve(
   stream.on("close", () => {
     timers.clearTimeout(timer);
     exchange.close();
+    // See the listener for this event in `Exchange.run`.
+    stream.removeAllListeners("removeListener").removeAllListeners();
   });
   void exchange.run(stream, (requests) => requests.messages());
 }
 
+class GrpcChannel implements Channel {
+  readonly codec: Codec = protobuf;
+  readonly method: Method;
+  readonly caller: Caller;
+  readonly requiresLeader: boolean;
+  readonly #stream: ServerHttp2Stream;
+
+  constructor(stream: ServerHttp2Stream, method: Method, caller: Caller, requiresLeader: boolean) {
+    this.#stream = stream;
+    this.method = method;
+    this.caller = caller;
+    this.requiresLeader = requiresLeader;
+  }
+
+  write(message: Buffer, written: () => void): void {
+    write(this.#stream, message, written);
+  }
+
+  end(error: EtcdError | undefined): void {
+    finish(this.#stream, error);
+  }
+}
+
 function write(stream: ServerHttp2Stream, message: Buffer, written: () => void): void {
   if (stream.closed || stream.destroyed) return;
-  if (!stream.headersSent) stream.respond(responseHeaders, { waitForTrailers: true });
-  const prefix = Buffer.alloc(prefixBytes);
-  prefix.writeUInt32BE(message.length, 1);
+  if (!stream.headersSent) stream.respond(responseHeaders, { waitForTrailers: true, endStream: false });
+  // Node.js allocates memory for each part that it passes to the socket, which takes longer than a small copy.
+  const copied = message.length < stepBytes ? message.length : 0;
+  const start = Buffer.allocUnsafe(prefixBytes + copied);
+  start.writeUInt32BE(message.length, start.writeUInt8(0));
+  message.copy(start, prefixBytes);
+  if (copied === message.length) return void stream.write(start, written);
   stream.cork();
-  stream.write(prefix);
+  stream.write(start);
   stream.write(message, written);
   stream.uncork();
 }
@@ -192,9 +218,9 @@ function finish(stream: ServerHttp2Stream, error: EtcdError | undefined): void {
   const status = {
     "grpc-status": error?.code ?? 0,
     // Converting to a Buffer and back replaces lone surrogates, which would make `encodeURI` throw.
-    ...(error && { "grpc-message": encodeURI(Buffer.from(error.message).toString("utf8", 0, 512)) }),
+    "grpc-message": error && encodeURI(Buffer.from(error.message).toString("utf8", 0, 512)),
   };
-  if (stream.headersSent) stream.once("wantTrailers", () => stream.sendTrailers(status)).end();
+  if (stream.headersSent) stream.on("wantTrailers", () => stream.sendTrailers(status)).end();
   else stream.respond({ ...responseHeaders, ...status }, { endStream: true });
   stream.resume();
   closeWhenSent(stream);

@@ -8,7 +8,7 @@ import { createServer as createHttpServer } from "node:http";
 import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { createServer as createTlsServer, Server as TlsServer } from "node:tls";
-import { type Cancel, holdingTimers, type Logger, sleep, timers } from "@quorate/base";
+import { type Caller, type Cancel, holdingTimers, type Logger, sleep, timers } from "@quorate/base";
 import { revokedDrainMs } from "@quorate/protocol";
 import {
   type AccountPolicy,
@@ -28,7 +28,7 @@ import {
 import type { Guard } from "../backend.ts";
 import type { Services } from "../services/services.ts";
 import type { Charge } from "./charge.ts";
-import { Connection, type ConnectionPorts, maxPipelinedRequests } from "./connection.ts";
+import { type CallerHeaders, Connection, type ConnectionPorts, maxPipelinedRequests } from "./connection.ts";
 import { serveHttp } from "./gateway.ts";
 import { serveHttp2 } from "./grpc.ts";
 import { PacedSocket, Pacer } from "./pacing.ts";
@@ -177,7 +177,7 @@ export class EtcdListener {
       attribute: (guard) => this.#attribute(connection, guard),
       hold: (bytes) => this.#budget.hold(socket, bytes),
     });
-    const paced: Duplex = new PacedSocket(socket, this.#pacer, () => {
+    const paced: PacedSocket = new PacedSocket(socket, this.#pacer, () => {
       if (isHttp2) serveHttp2(connection, paced);
       else this.#http.emit("connection", paced);
     });
@@ -193,13 +193,17 @@ export class EtcdListener {
    * certificate takes longer than serving most calls.
    */
   #identifier(socket: Socket, restriction: string | undefined): ConnectionPorts["identify"] {
-    let last:
-      | { key: string; credentials: unknown; caller: ReturnType<ConnectionPorts["identify"]> }
-      | undefined;
+    let last: (CallerHeaders & { credentials: unknown; caller: Caller }) | undefined;
     return ({ token, host, origin }) => {
       const credentials = this.#options.credentials.current;
-      const key = JSON.stringify([token, host, origin]);
-      if (last?.key === key && last.credentials === credentials) return last.caller;
+      if (
+        last?.credentials === credentials &&
+        last.token === token &&
+        last.host === host &&
+        last.origin === origin
+      ) {
+        return last.caller;
+      }
       // Ignore Basic authentication, as etcd does. Clients that also support etcd's v2 API send their password that
       // way, and a password is not a token.
       const authorization =
@@ -209,7 +213,13 @@ export class EtcdListener {
       // If the native port requires client certificates, treat a caller without credentials as anonymous. This keeps
       // the caller from using a plaintext etcd port to bypass that requirement.
       const isAnonymous = caller.kind === "open" && credentials.verifiesCallers;
-      last = { key, credentials, caller: isAnonymous ? { ...caller, kind: "anonymous" } : caller };
+      last = {
+        token,
+        host,
+        origin,
+        credentials,
+        caller: isAnonymous ? { ...caller, kind: "anonymous" } : caller,
+      };
       return last.caller;
     };
   }

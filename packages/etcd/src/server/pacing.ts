@@ -15,7 +15,7 @@ const budgetMs = 5;
 /**
  * The size of a slice, which is the input that a parser receives at a time. One slice holds at most about 100 requests.
  */
-const sliceBytes = 1_024;
+export const sliceBytes = 1_024;
 /**
  * The estimated time to parse one slice. A paused parser reads its slice later, when the time cannot be measured, so
  * this estimate is counted instead.
@@ -64,9 +64,13 @@ function afterTick(): Promise<void> {
 
 /** Wraps a socket and paces the input that an HTTP server reads from it. The wrapper and the socket close together. */
 export class PacedSocket extends Duplex {
+  /** Returns the length of the next slice of `input`. A protocol may add the bytes that cannot start a request. */
+  measureSlice = (input: Buffer): number => Math.min(input.length, sliceBytes);
   readonly #socket: Socket;
   readonly #pacer: Pacer;
   #attachParser: (() => void) | undefined;
+  /** The rest of the last chunk that was read from the socket. */
+  #rest: Buffer | null = null;
 
   /** `attachParser` is called before the first slice is read. Its running time counts towards `budgetMs`. */
   constructor(socket: Socket, pacer: Pacer, attachParser: () => void) {
@@ -94,11 +98,14 @@ export class PacedSocket extends Duplex {
       this.#attachParser = undefined;
       return true;
     }
-    const slice = this.#socket.read(Math.min(sliceBytes, this.#socket.readableLength) || 1) as Buffer | null;
+    const input = this.#rest ?? (this.#socket.read() as Buffer | null);
     // Buffer one chunk at a time. While the parser is paused, the socket could otherwise keep thousands of tiny chunks.
     readBufferOf(this.#socket).highWaterMark = 1;
-    if (slice !== null) this.push(slice);
-    return slice !== null;
+    if (input === null) return false;
+    const length = this.measureSlice(input);
+    this.#rest = length < input.length ? input.subarray(length) : null;
+    this.push(input.subarray(0, length));
+    return true;
   }
 
   override _read(): void {

@@ -6,6 +6,7 @@ import { maxMessageBytes } from "../wire/fields.ts";
 export const prefixBytes = 5;
 /** Small, because an idle stream keeps its last chunk in memory. */
 const maxChunkBytes = 1_024;
+const empty: Buffer = Buffer.alloc(0);
 
 /**
  * The unread requests of a call. They share one buffer, so that many small frames or messages do not each add memory
@@ -13,10 +14,16 @@ const maxChunkBytes = 1_024;
  */
 export class Requests {
   bytes = 0;
-  #buffer: Buffer = Buffer.alloc(0);
+  #buffer = empty;
   #start = 0;
   #isEnded = false;
   readonly #changed = new Wakeup();
+  readonly #waiting: () => void;
+
+  /** `waiting` is called before each wait for more input. */
+  constructor(waiting: () => void) {
+    this.#waiting = waiting;
+  }
 
   add(chunk: Buffer): void {
     if (this.#start + this.bytes + chunk.length > this.#buffer.length) {
@@ -38,11 +45,13 @@ export class Requests {
   }
 
   /** Yields each gRPC message together with its size on the wire. */
-  async *messages(): AsyncGenerator<[Buffer, number]> {
-    for await (const message of this.#read(() => this.#takeMessage())) {
-      yield [message, prefixBytes + message.length];
-    }
-    if (this.bytes > 0) throw new EtcdError(codes.unknown, "unexpected EOF");
+  messages(): AsyncGenerator<[Buffer, number]> {
+    return this.#read(() => {
+      const message = this.#takeMessage();
+      if (message !== undefined) return [message, prefixBytes + message.length];
+      if (this.#isEnded && this.bytes > 0) throw new EtcdError(codes.unknown, "unexpected EOF");
+      return undefined;
+    });
   }
 
   chunks(): AsyncGenerator<Buffer> {
@@ -51,10 +60,13 @@ export class Requests {
     );
   }
 
-  async *#read(take: () => Buffer | undefined): AsyncGenerator<Buffer> {
-    for (let bytes = take(); bytes !== undefined || !this.#isEnded; bytes = take()) {
-      if (bytes !== undefined) yield bytes;
-      else await this.#changed.wait();
+  async *#read<Part>(take: () => Part | undefined): AsyncGenerator<Part> {
+    for (let part = take(); part !== undefined || !this.#isEnded; part = take()) {
+      if (part !== undefined) yield part;
+      else {
+        this.#waiting();
+        await this.#changed.wait();
+      }
     }
   }
 
@@ -81,7 +93,7 @@ export class Requests {
   }
 
   #resize(capacity: number): void {
-    const buffer = Buffer.allocUnsafe(capacity);
+    const buffer = capacity === 0 ? empty : Buffer.allocUnsafe(capacity);
     this.#buffer.copy(buffer, 0, this.#start, this.#start + this.bytes);
     this.#buffer = buffer;
     this.#start = 0;

@@ -40,7 +40,8 @@ export class Identity {
       };
       this.#readAtMs = clock.nowMs();
     }
-    return { ...this.#fields, revision };
+    const { cluster_id, member_id, raft_term } = this.#fields;
+    return { cluster_id, member_id, revision, raft_term };
   }
 }
 

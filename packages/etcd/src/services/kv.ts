@@ -89,7 +89,7 @@ function* readRange(
   const header = context.header();
   const status = backend.revisionStatus(query.revision ?? backend.store.revision);
   if (status !== "readable") throw etcdError(status === "future" ? "futureRevision" : "compacted");
-  const result = yield* backend.readRange({ ...query, maxBytes });
+  const result = yield* backend.readRange({ maxBytes, ...query });
   // etcd never shortens a page, so a client might not check `more`. Shorten a page only if the read would otherwise
   // fail, and never if the client set no limit.
   const mayBeShort = query.limit !== noLimit && maxBytes >= context.shared.largeReads.maxBytes;
@@ -132,7 +132,7 @@ export async function put(context: Context, request: RequestOf<"Put">): Promise<
     if (context.backend.lease(request.lease) === undefined) throw etcdError("leaseNotFound");
   }
   const { header, responses } = await transact(context, unconditional(op), false);
-  return { ...responses?.[0]?.response_put, header };
+  return { header, prev_kv: responses?.[0]?.response_put?.prev_kv };
 }
 
 export async function deleteRange(

@@ -1,11 +1,12 @@
 /** Authenticates each call and passes it to the service that implements the method. */
-import { type Caller, type Cancel, Timer } from "@quorate/base";
+import { type Caller, type Cancel, InFlightList, Timer } from "@quorate/base";
 import type { Backend, Guard } from "../backend.ts";
 import { codes, EtcdError, etcdError } from "../errors.ts";
 import { isStream, type Method, type RequestOf, type ResponseOf, type StreamMethod } from "../wire/schema.ts";
 import type { Call, Handler } from "./call.ts";
 import { alarm, anonymousMemberList, defragment, health, memberList, moveLeader, status } from "./cluster.ts";
 import { Context, Identity, type Shared } from "./context.ts";
+import { AuthenticatedHandler, UnaryHandler } from "./handlers.ts";
 import { compact, deleteRange, put, range, txn } from "./kv.ts";
 import { LargeReads } from "./largeReads.ts";
 import { grant, keepAliveStream, leases, revoke, timeToLive } from "./lease.ts";
@@ -57,7 +58,7 @@ const maxRetryDelayMs = 3_000;
 export class Services {
   readonly backend: Backend;
   readonly #shared: Shared;
-  readonly #calls = new Map<Call<Method>, Method>();
+  readonly #calls = new InFlightList<AuthenticatedHandler>();
   readonly #stopObserving: Cancel;
   /** For each connection, when its watches were refused first and last in a row. */
   readonly #refusals = new WeakMap<object, { readonly firstMs: number; readonly lastMs: number }>();
@@ -99,12 +100,14 @@ export class Services {
     const mayWait = isStream(method) && !this.#isLeaderless;
     if (call.requiresLeader && !mayWait && node.status().leader === undefined) throw etcdError("noLeader");
     if (method === "Check") {
-      return unary(call, (request) => health(this.backend, request as RequestOf<"Check">));
+      return new UnaryHandler(call, (request) => health(this.backend, request as RequestOf<"Check">));
     }
     if (method === "Authenticate") {
-      return unary(call, (request) => this.#authenticate(caller, request as RequestOf<"Authenticate">));
+      return new UnaryHandler(call, (request) =>
+        this.#authenticate(caller, request as RequestOf<"Authenticate">),
+      );
     }
-    if (this.isPublic(method, caller)) return unary(call, () => anonymousMemberList(this.backend));
+    if (this.isPublic(method, caller)) return new UnaryHandler(call, () => anonymousMemberList(this.backend));
     // Before its first catch-up, a restarted node would go back in time. A new store must reach revision 1, because
     // clients treat revision 0 as "no revision".
     const isStarting = !node.hasCaughtUp || store.revision === 0;
@@ -120,27 +123,15 @@ export class Services {
     if (this.#isClosed) throw etcdError("stopped");
     if (wouldMissChanges()) throw this.#refuseWatch(call, openedMs);
     const handler = handlerOf(method, new Context(this.backend, this.#shared, guard, call), call);
-    // End the call if the caller's access is revoked. The client's retry is checked against the new permissions.
-    const stopListening = guard.onRevoked(() => call.end(etcdError("timedOut")));
-    this.#calls.set(call, method);
-    return {
-      guard,
-      handle: (request) => handler.handle(request as RequestOf<Method>),
-      finish: () => handler.finish(),
-      resume: () => handler.resume?.(),
-      close: () => {
-        this.#calls.delete(call);
-        stopListening();
-        handler.close();
-      },
-    };
+    return new AuthenticatedHandler(method, call, guard, handler, this.#calls);
   }
 
   close(): void {
     this.#isClosed = true;
     this.#stopObserving();
     this.#leaderWait.stop();
-    for (const [call, method] of this.#calls) call.end(etcdError(isStream(method) ? "stopped" : "timedOut"));
+    for (const { call, method } of this.#calls)
+      call.end(etcdError(isStream(method) ? "stopped" : "timedOut"));
   }
 
   /** Anyone can send a token, and a call stays in memory while it waits, even if its connection has closed. */
@@ -192,7 +183,7 @@ export class Services {
     } else if (node.hasCaughtUp) {
       this.#leaderWait.setOnce(leaderlessTimeouts * electionTimeoutMaxMs, () => {
         this.#isLeaderless = true;
-        for (const [call, method] of this.#calls) {
+        for (const { call, method } of this.#calls) {
           if (call.requiresLeader && isStream(method)) call.end(etcdError("noLeader"));
         }
       });
@@ -201,7 +192,7 @@ export class Services {
 
   /** Ends the watches, which clients resume on another node. Keep-alives continue, because the leader answers them. */
   #fellBehind(): void {
-    for (const [call, method] of this.#calls) if (method === "Watch") call.end(etcdError("timedOut"));
+    for (const { call, method } of this.#calls) if (method === "Watch") call.end(etcdError("timedOut"));
   }
 }
 
@@ -223,19 +214,5 @@ function handlerOf(method: Method, context: Context, call: Call<Method>): Handle
     return keepAliveStream(context, call as Call<"LeaseKeepAlive">) as Handler<Method>;
   }
   const serve = unaryMethods[method as keyof typeof unaryMethods] as Unary<Method>;
-  return unary(call, (request) => serve(context, request, call.caller));
-}
-
-function unary<Name extends Method>(
-  call: Call<Method>,
-  serve: (request: RequestOf<Name>) => Promise<object>,
-): Handler<Name> {
-  return {
-    async handle(request) {
-      call.send(await serve(request));
-      call.end();
-    },
-    finish: () => call.end(new EtcdError(codes.internal, "grpc: the request is missing")),
-    close() {},
-  };
+  return new UnaryHandler(call, (request) => serve(context, request, call.caller));
 }

@@ -82,13 +82,19 @@ export function setField(name: MessageName, message: Fields, field: Field, value
   else message[field.name] = value;
 }
 
-/** Returns the values to encode for a field. Default values are omitted. */
+/** Default values are not encoded. */
+export function isPresent({ absent, kind }: Field, value: unknown): boolean {
+  return value !== undefined && value !== absent && (kind !== "bytes" || (value as Uint8Array).length > 0);
+}
+
+/** Returns the values to encode for a field. */
 export function valuesOf(message: Fields, field: Field): readonly unknown[] {
   const value = message[field.name];
-  if (value === undefined || value === field.absent) return [];
-  if (field.label === "repeated") return value as unknown[];
-  return field.kind === "bytes" && (value as Uint8Array).length === 0 ? [] : [value];
+  if (field.label === "repeated") return (value ?? none) as unknown[];
+  return isPresent(field, value) ? [value] : none;
 }
+
+const none: readonly unknown[] = [];
 
 export function integerOf({ kind, names }: Field, value: bigint): unknown {
   if (kind === "id" || kind === "uid") return value;

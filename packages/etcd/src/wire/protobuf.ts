@@ -12,6 +12,7 @@ import {
   type Fields,
   fieldsOf,
   integerOf,
+  isPresent,
   joined,
   maxDepth,
   maxFields,
@@ -94,6 +95,15 @@ function readScalar(reader: Reader, field: Field): unknown {
   );
 }
 
+/** A flat message has no repeated field at any depth, so it is small enough for one step. */
+function isFlat(name: MessageName): boolean {
+  return fieldsOf[name].every(
+    ({ label, kind, message }) => !label && (kind !== "message" || isFlat(message)),
+  );
+}
+
+const flatMessages = new Set((Object.keys(fieldsOf) as MessageName[]).filter(isFlat));
+
 /** Returns the encoded message in parts of about `stepBytes`. */
 function* write(name: MessageName, message: Fields): Steps<Uint8Array[]> {
   const parts: Uint8Array[] = [];
@@ -105,10 +115,13 @@ function* write(name: MessageName, message: Fields): Steps<Uint8Array[]> {
         writer = wire.Writer.create();
         yield;
       }
-      writer.uint32((field.number << 3) | wireTypeOf(field));
-      const inner = field.kind === "message" ? yield* write(field.message, value as Fields) : undefined;
-      if (inner === undefined) writeScalar(writer, field, value);
-      else if (inner.length === 1) writer.bytes(inner[0] as Uint8Array);
+      if (field.kind !== "message" || flatMessages.has(field.message)) {
+        writeField(writer, field, value);
+        continue;
+      }
+      const inner = yield* write(field.message, value as Fields);
+      writer.uint32(tagOf(field));
+      if (inner.length === 1) writer.bytes(inner[0] as Uint8Array);
       else {
         parts.push(writer.uint32(inner.reduce((sum, { length }) => sum + length, 0)).finish(), ...inner);
         writer = wire.Writer.create();
@@ -119,12 +132,26 @@ function* write(name: MessageName, message: Fields): Steps<Uint8Array[]> {
   return parts;
 }
 
-function writeScalar(writer: Writer, { kind, names }: Field, value: unknown): void {
-  if (typeof value === "bigint") {
+function tagOf(field: Field): number {
+  return (field.number << 3) | wireTypeOf(field);
+}
+
+/** Writes a scalar or a flat message. */
+function writeField(writer: Writer, field: Field, value: unknown): void {
+  const { kind } = field;
+  writer.uint32(tagOf(field));
+  if (kind === "message") {
+    writer.fork();
+    for (const inner of fieldsOf[field.message]) {
+      const innerValue = (value as Fields)[inner.name];
+      if (isPresent(inner, innerValue)) writeField(writer, inner, innerValue);
+    }
+    writer.ldelim();
+  } else if (typeof value === "bigint") {
     const low = Number(BigInt.asIntN(32, value));
     const high = Number(BigInt.asIntN(32, value >> 32n));
     writer.int64({ low, high, unsigned: false });
-  } else if (kind === "enum") writer.uint32(names.indexOf(value as string));
+  } else if (kind === "enum") writer.uint32(field.names.indexOf(value as string));
   else if (typeof value === "string") writer.bytes(Buffer.from(value, kind === "key" ? "latin1" : "utf8"));
   else if (kind === "bytes") writer.bytes(value as Uint8Array);
   else writer.int64(Number(value));

@@ -185,7 +185,7 @@ export function isInRange(key: ByteString, { from, to }: KeyRange): boolean {
 
 /** Returns the operations of both branches. A nested transaction is followed by its own operations. */
 export function allOps({ onSuccess, onFailure }: Branches, found: TransactionOp[] = []): TransactionOp[] {
-  for (const op of onSuccess.concat(onFailure)) {
+  for (const op of onFailure.length === 0 ? onSuccess : [...onSuccess, ...onFailure]) {
     found.push(op);
     if (op.kind === "transaction") allOps(op, found);
   }

@@ -24,6 +24,7 @@ interface TrackedSocket {
   readonly serial: number;
   /** The estimated memory that the connection holds in addition to that of an idle socket. */
   bytes: number;
+  isEvictable: boolean;
 }
 
 interface SocketLimits {
@@ -96,7 +97,7 @@ export class SocketBudget {
     }
     if (this.#sockets.size >= this.limits.sockets) this.#evict(this.#socketBytes);
     const key = keyOf(socket);
-    const tracked = { socket, serial: this.#accepted++, bytes: 0 };
+    const tracked = { socket, serial: this.#accepted++, bytes: 0, isEvictable: false };
     this.#sockets.get(key)?.socket.destroy();
     this.#sockets.set(key, tracked);
     socket.once("close", () => this.#remove(tracked));
@@ -118,8 +119,8 @@ export class SocketBudget {
   hold(socket: Socket, bytes: number): () => void {
     const tracked = this.#sockets.get(keyOf(socket));
     if (tracked === undefined) return () => {};
-    this.#update(tracked, this.#isEvictable(tracked), bytes);
-    return () => this.#update(tracked, this.#isEvictable(tracked), -bytes);
+    this.#update(tracked, tracked.isEvictable, bytes);
+    return () => this.#update(tracked, tracked.isEvictable, -bytes);
   }
 
   /**
@@ -148,16 +149,14 @@ export class SocketBudget {
     this.#update(tracked, false);
   }
 
-  #isEvictable(tracked: TrackedSocket): boolean {
-    return this.#evictable.get(tracked.socket.remoteAddress)?.has(tracked) === true;
-  }
-
   #update(tracked: TrackedSocket, isEvictable: boolean, addedBytes = 0): void {
+    if (tracked.isEvictable) this.#evictableBytes -= tracked.bytes;
+    tracked.bytes += addedBytes;
+    if (!isEvictable && !tracked.isEvictable) return;
+    this.#evictableCount += Number(isEvictable) - Number(tracked.isEvictable);
+    tracked.isEvictable = isEvictable;
     const { remoteAddress } = tracked.socket;
     const group = this.#evictable.get(remoteAddress) ?? new Set();
-    if (group.has(tracked)) this.#evictableBytes -= tracked.bytes;
-    this.#evictableCount += Number(isEvictable) - Number(group.has(tracked));
-    tracked.bytes += addedBytes;
     if (isEvictable) group.add(tracked);
     else group.delete(tracked);
     if (group.size > 0) this.#evictable.set(remoteAddress, group);

@@ -77,11 +77,11 @@ export function* readRange(view: ReadView, read: RangeRead, meter?: Meter): Step
   if (range.to === keyAfter(range.from)) {
     const pair = yield* pairAt(view, range.from, revision);
     const page = pageOf(pair !== undefined && read.limit > 0 && passes(read, pair) ? [pair] : [], read);
-    return read.count ? { ...page, count: Number(pair !== undefined) } : page;
+    return read.count ? { count: Number(pair !== undefined), ...page } : page;
   }
   if (meter) for (const key of view.pending?.keys() ?? []) meter.visits += visitsFor(key.length) / 4;
   const page = pageOf(read.limit === 0 ? [] : yield* select(view, read, revision, meter), read);
-  return read.count ? { ...page, count: yield* countAt(view, range, revision) } : page;
+  return read.count ? { count: yield* countAt(view, range, revision), ...page } : page;
 }
 
 function* pairAt(

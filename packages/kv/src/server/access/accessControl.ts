@@ -1,6 +1,6 @@
 /** Maps credentials to users, and notifies each caller's `Guard` when users or roles change. */
 import { timingSafeEqual } from "node:crypto";
-import { type Caller, type Refusal, showTime } from "@quorate/base";
+import { type Caller, InFlightList, type Refusal, showTime } from "@quorate/base";
 import { bytesOf, type Principal, parseToken } from "@quorate/protocol";
 import { hashSecret } from "@quorate/transport/links";
 import { type AccessState, userOf } from "../../machine/index.ts";
@@ -16,7 +16,7 @@ export class AccessControl {
   constructor(ports: Pick<GuardPorts, "node" | "store" | "audit">, accounts: Accounts) {
     this.accounts = accounts;
     this.audit = ports.audit;
-    this.#ports = { ...ports, listeners: new Set() };
+    this.#ports = { ...ports, listeners: new InFlightList() };
   }
 
   /**
@@ -77,7 +77,7 @@ export class AccessControl {
     if (found !== undefined) {
       return new Guard(
         this.#ports,
-        { ...principal, address: caller.address },
+        { address: caller.address, ...principal },
         principal,
         this.accounts.of(found),
       );

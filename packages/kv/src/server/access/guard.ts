@@ -1,4 +1,4 @@
-import { type Cancel, QuorateError } from "@quorate/base";
+import { type Cancel, type InFlightList, QuorateError } from "@quorate/base";
 import {
   type AccessLevel,
   type AccessRule,
@@ -28,7 +28,7 @@ export interface GuardPorts {
   readonly store: StoreState;
   readonly audit: AuditLog;
   /** Called synchronously after users or roles change, with their previous state. */
-  readonly listeners: Set<(before: AccessState) => void>;
+  readonly listeners: InFlightList<(before: AccessState) => void>;
 }
 
 /** Authorizes the requests of one authenticated caller, against the users and roles that this node has applied. */
@@ -90,11 +90,9 @@ export class Guard {
     const { principal } = this;
     const { listeners, store } = this.#ports;
     if (principal === undefined) return () => {};
-    const changed = (before: AccessState): void => {
+    return listeners.add((before) => {
       if (isNarrowed(before, store.access, principal)) listener();
-    };
-    listeners.add(changed);
-    return () => void listeners.delete(changed);
+    });
   }
 
   readonly #isAdmin = (): boolean => this.lacks("admin") === undefined;
