@@ -46,6 +46,7 @@ import {
   type Format,
   isOrdering,
   type KeyRange,
+  maxKeyBytes,
   maxRequestBytes,
   maxTransactionDepth,
   maxTransactionOps,
@@ -83,15 +84,18 @@ export function encodeTransaction(
   if (!isRecord(given)) {
     throw invalidArgument(`A transaction must be an object { if, then, else }, but is ${showValue(given)}.`);
   }
-  const own = encodeLevel(given, fence === undefined ? 1 : 2, { parts: 0, bytes: 0 });
+  const size = { parts: 0, bytes: 0 };
+  const own = encodeLevel(given, fence === undefined ? 1 : 2, size);
   const transaction: Transaction =
     fence === undefined
       ? own
       : { ...own, compares: [{ kind: "holds", lease: leaseRefOf(fence) }], onSuccess: [own], onFailure: [] };
   const problem = transactionProblem(transaction);
   if (problem !== undefined) throw invalidArgument(`Invalid transaction: ${problem}.`);
-  const { length } = encodeProposal({ origin: { kind: "anonymous" }, command: transaction });
-  requireSize(length);
+  // Encoding is slow, so measure only a transaction that may be near the limit.
+  if (size.bytes + size.parts * maxPartBytes > maxRequestBytes / 2) {
+    requireSize(encodeProposal({ origin: { kind: "anonymous" }, command: transaction }).length);
+  }
   return { transaction, clusterId: comparesOf(given).reduce(commonCluster, fence?.clusterId) };
 }
 
@@ -133,6 +137,8 @@ function commonCluster(known: string | undefined, compare: TxnCompare): string |
 
 /** Space for the fields that a session adds to a command: its id and three sequence numbers. */
 const maxOriginBytes = 33;
+/** More than any compare or operation takes without its value: two keys and a few numbers. */
+const maxPartBytes = 3 * maxKeyBytes;
 const targets = ["version", "createRevision", "modRevision", "session", "value"] as const;
 
 const operations = Object.entries(operationOptions);
