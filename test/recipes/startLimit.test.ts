@@ -29,8 +29,11 @@ function refuseWhileSickHolds(world: VirtualWorld, lease: string, call: string):
 type Start = (cluster: Cluster, work: () => undefined, onError: (error: unknown) => void) => unknown;
 
 const lead: Start = (cluster, work, onError) => cluster.election("job").lead(resigning(work), { onError });
-const once: Start = (cluster, work, onError) =>
-  cluster.once("job", work, { retentionMs: Infinity }).catch(onError);
+/** Without the record of a dead process, `once()` makes no call between the grant and the work. */
+const once: Start = async (cluster, work, onError) => {
+  await cluster.kv.put("quorate/once/job", { state: "started" });
+  await cluster.once("job", work, { retentionMs: Infinity }).catch(onError);
+};
 const schedule: Start = (cluster, work, onError) => cluster.schedule("job", "* * * * * *", work, { onError });
 
 it.for<[string, string, string, Start]>([

@@ -9,6 +9,8 @@ export interface RecipeOptions {
   readonly isElection?: true;
   /** How long a checkpoint is kept. By default, it is kept until it is deleted. */
   readonly checkpointTtlMs?: number | undefined;
+  /** Called after each acquire command is queued. A write that it starts normally shares that command's log entry. */
+  readonly onRequest?: (() => void) | undefined;
 }
 
 export interface RecipeLeaseStore extends LeaseStore {

@@ -67,6 +67,13 @@ export interface RecipeLeases extends RecipeLeaseStore {
    * A release of either lease waits for `beforeRelease`, which must not reject.
    */
   forJob(lease: Lease, stop: AbortSignal, beforeRelease: () => Promise<void>): Lease;
+  /**
+   * Releases `lease` behind the writes that `write` starts at once, normally in the same log entry. It can still fence
+   * those writes, but no later one. Settles like `write`, or rejects with `LeaseLostError` if the lease is lost first.
+   */
+  releaseBehind(lease: Lease, write: () => Promise<unknown>): Promise<void>;
+  /** True if the holder has released `lease`. Unlike `check()`, it builds no error. */
+  wasReleased(lease: Lease): boolean;
   /** Marks `lease` as in use until the returned function is called, so that a closing client does not pass it on. */
   use(lease: Lease): Cancel;
   /** Gives up the lease of work that does not stop. The lease is lost, not released. */

@@ -4,14 +4,16 @@
  * Work that is recorded as done does not run again. Two processes never run the work at the same time, provided that
  * the work checks its lease. If a process dies after the work finishes but before the result is recorded, the work runs
  * again. The work should therefore pass an idempotency key to external services.
+ *
+ * An uncontended call takes a read and two log entries: the acquire with the "started" record, and the result with the
+ * release.
  */
 
 import { afterEffect, invalidArgument, QuorateError, requireFunction } from "@quorate/base";
-import type { Json, Lease } from "@quorate/client-base";
-import { losslessJson } from "@quorate/client-base/internal";
-import { maxRequestTimeoutMs, maxValueBytes, recipeKey } from "@quorate/protocol";
+import type { Json, Lease, RequestOptions } from "@quorate/client-base";
+import { losslessJson, StaleTermError } from "@quorate/client-base/internal";
+import { maxValueBytes, recipeKey } from "@quorate/protocol";
 import type { OnceOptions, OnceResult, OnceValue } from "./api/recipes.ts";
-import type { RecipeHost } from "./host.ts";
 import { isHeldByEnclosingRun, runDrained, runEnclosed } from "./lock.ts";
 import { checkOptions } from "./options.ts";
 import type { RecipePorts } from "./recipe.ts";
@@ -27,6 +29,17 @@ const minCheckpointTtlMs = 7 * 86_400_000;
  * because it is shorter than the "started" record that it replaces. A record that holds a result has no `state` field.
  */
 type OnceRecord<Result> = { readonly state: "started" | "done" } | { readonly result: Result };
+
+/** The record of one call. */
+interface Target {
+  readonly key: string;
+  readonly record: string;
+  readonly retention: { readonly ttlMs?: number };
+}
+
+/** The quota cannot reject a result of up to this size, because it is shorter than the record that it replaces. */
+const reservedBytes = 128;
+const startedRecord = { state: "started", room: " ".repeat(reservedBytes) } as const;
 
 const resultRules = { name: "result", maxBytes: maxValueBytes - '{"result":}'.length };
 const rejectedResultCodes: readonly string[] = ["INVALID_ARGUMENT", "TOO_LARGE", "QUOTA_EXCEEDED"];
@@ -46,41 +59,21 @@ export async function runOnce<Result extends OnceValue>(
   requireFunction(work, "The work");
   const retention = retentionOf(retentionMs);
   const record = prefix + key;
-  const recorded = async (signal?: AbortSignal): Promise<OnceResult<Result> | undefined> => {
-    const found = (await cluster.kv.get(record, { ...request, signal }))?.value as
-      | OnceRecord<Result>
-      | undefined;
-    if (found === undefined) return undefined;
-    if (!("state" in found)) return { result: found.result, ran: false };
-    if (found.state === "started") return undefined;
-    throw new QuorateError(
-      "RESULT_LOST",
-      `The work ${JSON.stringify(key)} has already run, but its result could not be stored. ` +
-        `To run it again, delete the key ${JSON.stringify(record)}.`,
-      { outcome: "unknown" },
-    );
-  };
-  const before = await recorded(request.signal);
+  const target: Target = { key, record, retention };
+  const before = await readResult<Result>(cluster, target, request);
   if (before !== undefined) return before;
   rejectNested(cluster, key);
   const checkpointTtlMs = retention.ttlMs && Math.max(retention.ttlMs, minCheckpointTtlMs);
-  return runDrained(
+  const startMs = cluster.clock.nowMs();
+  using early = new EarlyStart(cluster, target);
+  return await runDrained(
     cluster,
-    () => cluster.lease.acquire(record, request, { checkpointTtlMs }),
+    () => cluster.lease.acquire(record, request, { checkpointTtlMs, onRequest: () => early.send() }),
     async (held) => {
-      const existing = await withStartLimit(cluster.clock, held, request, async (signal) => {
-        const read = () => recorded(signal);
-        const found = await (request.timeoutMs === undefined ? retryWhileHeld(held, read) : read());
-        if (found === undefined) {
-          await cluster.kv.put(
-            record,
-            { state: "started" },
-            { ...request, ...retention, signal, fence: held },
-          );
-        }
-        return found;
-      });
-      if (existing !== undefined) return existing;
+      if (!early.takeFor(held)) {
+        const existing = await startFenced<Result>(cluster, target, held, request);
+        if (existing !== undefined) return existing;
+      }
       held.check();
       let result: Result;
       try {
@@ -90,15 +83,105 @@ export async function runOnce<Result extends OnceValue>(
         await Promise.allSettled([cluster.kv.delete(record, { fence: held, signal: held.signal })]);
         throw error;
       }
-      const stored = await recordResult(cluster, record, result as Json, held, retention).catch(
-        (error: unknown) => {
-          throw afterEffect(error, `The work ${JSON.stringify(key)} has run, but its result was not stored.`);
-        },
-      );
-      return { result: stored as Result, ran: true };
+      try {
+        const stored = await recordResult(cluster, target, held, startMs, result as Json);
+        return { result: stored as Result, ran: true };
+      } catch (error) {
+        throw afterEffect(error, `The work ${JSON.stringify(key)} has run, but its result was not stored.`);
+      }
     },
     {},
   );
+}
+
+async function readResult<Result>(
+  { kv }: RecipePorts,
+  { key, record }: Target,
+  options: RequestOptions,
+): Promise<OnceResult<Result> | undefined> {
+  const found = (await kv.get(record, options))?.value as OnceRecord<Result> | undefined;
+  if (found === undefined) return undefined;
+  if (!("state" in found)) return { result: found.result, ran: false };
+  if (found.state === "started") return undefined;
+  throw new QuorateError(
+    "RESULT_LOST",
+    `The work ${JSON.stringify(key)} has already run, but its result could not be stored. ` +
+      `To run it again, delete the key ${JSON.stringify(record)}.`,
+    { outcome: "unknown" },
+  );
+}
+
+/**
+ * Writes the "started" record behind the acquire, before the term is known. The write needs no fence, because it
+ * replaces no record, and because every holder ignores a "started" record of another call.
+ */
+class EarlyStart implements Disposable {
+  readonly #ports: RecipePorts;
+  readonly #target: Target;
+  #clusterId: string | undefined;
+  #writing: Promise<void> | undefined;
+  /** 0 unless the record has been written. */
+  #revision = 0;
+  #isTaken = false;
+
+  constructor(ports: RecipePorts, target: Target) {
+    this.#ports = ports;
+    this.#target = target;
+  }
+
+  send(): void {
+    if (this.#writing !== undefined) return;
+    const { kv, logger } = this.#ports;
+    const { record, retention } = this.#target;
+    this.#clusterId = kv.clusterId();
+    this.#writing = kv.put(record, startedRecord, { ifAbsent: true, ...retention }).then(
+      ({ revision }) => {
+        this.#revision = revision;
+      },
+      // If the cause lasts, `startFenced` reports it.
+      (error: unknown) => logger.debug({ record, err: error }, "Failed to start once() with its acquire."),
+    );
+  }
+
+  /**
+   * Returns true if the record was created after the grant, whose revision is its term. That proves that no earlier
+   * holder has left a result.
+   */
+  takeFor({ term, clusterId }: Lease): boolean {
+    this.#isTaken = this.#revision > term && clusterId === this.#clusterId;
+    return this.#isTaken;
+  }
+
+  /** Deletes an unused record in the background. Otherwise a call that gives up waiting would use the quota. */
+  [Symbol.dispose](): void {
+    if (this.#isTaken) return;
+    const { kv, logger } = this.#ports;
+    const { record } = this.#target;
+    this.#writing
+      ?.then(async () => {
+        if (this.#revision === 0 || kv.clusterId() !== this.#clusterId) return;
+        await kv.delete(record, { ifRevision: this.#revision });
+      })
+      .catch((error: unknown) => logger.debug({ record, err: error }, "Left the record of once() in place."));
+  }
+}
+
+/** Returns the result of an earlier holder, or else writes the "started" record. */
+function startFenced<Result>(
+  cluster: RecipePorts,
+  target: Target,
+  held: Lease,
+  request: RequestOptions,
+): Promise<OnceResult<Result> | undefined> {
+  const { record, retention } = target;
+  return withStartLimit(cluster.clock, held, request, async (signal) => {
+    const read = () => readResult<Result>(cluster, target, { ...request, signal });
+    const found = await (request.timeoutMs === undefined ? retryWhileHeld(held, read) : read());
+    if (found === undefined) {
+      await cluster.kv.put(record, startedRecord, { ...request, ...retention, signal, fence: held });
+    }
+    return found;
+  });
 }
 
 /** No default is safe: a payment needs a limit, or the store fills, and a migration must never run again. */
@@ -126,25 +209,38 @@ function rejectNested(ports: RecipePorts, key: string): void {
  * cancelling this write would make the work run again on the next call.
  */
 async function recordResult(
-  { kv }: Pick<RecipeHost, "kv">,
-  record: string,
-  result: Json,
+  cluster: RecipePorts,
+  { record, retention }: Target,
   lease: Lease,
-  retention: { readonly ttlMs?: number },
+  startMs: number,
+  result: Json,
 ): Promise<Json> {
-  const options = { fence: lease, signal: lease.signal, timeoutMs: maxRequestTimeoutMs };
+  // Delete the checkpoint. If the work runs again after the retention period, it must start from the beginning.
+  const checkpoint = recipeKey("checkpoint", lease.name);
   const write = async (value: OnceRecord<Json>): Promise<void> => {
-    // Delete the checkpoint. If the work runs again after the retention period, it must start from the beginning.
-    const checkpoint = recipeKey("checkpoint", lease.name);
-    await kv.txn({ then: [{ put: record, value, ...retention }, { delete: checkpoint }] }, options);
+    // The option `fence` would nest the transaction, which costs much more than this condition.
+    const { succeeded } = await cluster.kv.txn({
+      if: [{ holds: lease }],
+      then: [{ put: record, value, ...retention }, { delete: checkpoint }],
+    });
+    if (!succeeded)
+      throw new StaleTermError(lease.name, lease.term, undefined, "the lease is not held in that term");
   };
+  lease.check();
+  let isReserved = false;
   try {
     // The store would name the record in its error, and would advise bytes.
-    const copy = result === undefined ? result : JSON.parse(losslessJson(result, resultRules));
-    await write({ result: copy });
+    const text = result === undefined ? "" : losslessJson(result, resultRules);
+    const copy = result === undefined ? result : JSON.parse(text);
+    // The reservation expires with the "started" record, which was written after `startMs`.
+    const mayExpire = cluster.clock.nowMs() - startMs >= (retention.ttlMs ?? Infinity) / 2;
+    isReserved = !mayExpire && Buffer.byteLength(text) <= reservedBytes;
+    // The lease must outlast a write that the quota may reject, because the "done" record needs its fence.
+    const store = () => write({ result: copy });
+    await (isReserved ? cluster.lease.releaseBehind(lease, store) : store());
     return copy;
   } catch (error) {
-    if (error instanceof QuorateError && rejectedResultCodes.includes(error.code)) {
+    if (!isReserved && error instanceof QuorateError && rejectedResultCodes.includes(error.code)) {
       await write({ state: "done" });
     }
     throw error;

@@ -46,7 +46,7 @@ export async function runHeld<Result>(
   const stopWatching = watchOverdue(ports.clock, lease, options);
   try {
     const outcome = await settled(lease, work);
-    return combineOutcome(outcome, lossOf(lease));
+    return ports.lease.wasReleased(lease) ? outcome : combineOutcome(outcome, lossOf(lease));
   } finally {
     hasSettled();
     stopWatching();
@@ -70,7 +70,7 @@ function combineOutcome<Result>(
   outcome: WorkOutcome<Result>,
   loss: LeaseLostError | undefined,
 ): WorkOutcome<Result> {
-  if (loss === undefined || loss.reason === "released") return outcome;
+  if (loss === undefined) return outcome;
   const failure = outcome.kind === "failed" && !isSameLoss(loss, outcome.error) ? outcome : undefined;
   if (loss.reason !== "closed") return { kind: "lost", error: lostDuringWork(loss, failure?.error) };
   // The work's error is more informative than `CLOSED`.

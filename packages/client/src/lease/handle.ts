@@ -6,6 +6,7 @@
 
 import {
   afterEffect,
+  errorCode,
   invalidArgument,
   invariant,
   type Logger,
@@ -24,7 +25,14 @@ import type {
   RequestOptions,
   Value,
 } from "@quorate/client-base";
-import { decodeValue, keyBytes, keyTtl, LeaseLostError, type Warn } from "@quorate/client-base/internal";
+import {
+  decodeValue,
+  keyBytes,
+  keyTtl,
+  LeaseLostError,
+  lostDuringWork,
+  type Warn,
+} from "@quorate/client-base/internal";
 import { type Command, maxRequestTimeoutMs } from "@quorate/protocol";
 import { enclosingWorks } from "../enclosingWork.ts";
 import { checkOptions } from "../options.ts";
@@ -95,6 +103,28 @@ export class LeaseHandle implements Lease {
     const lease = LeaseHandle.stateOf(given);
     lease.beforeRelease = beforeRelease;
     return new LeaseHandle((given as LeaseHandle).#ports, lease, stop);
+  }
+
+  /** See `RecipeLeases.releaseBehind`. */
+  static async releaseBehind(given: Lease, write: () => Promise<unknown>): Promise<void> {
+    const ports = (given as LeaseHandle).#ports;
+    const lease = LeaseHandle.stateOf(given);
+    lease.check();
+    // The next holder may start before the response arrives, but the writes must still wait as long as the grant lasts.
+    const grant = lease.markReleasedAndCopy();
+    ports.fenced.add(grant);
+    const writing = write();
+    const send = (): Promise<void> => release(ports, lease, {});
+    lease.releasing = ports.sessions?.hasSentAllIn(lease.params.session) ? send() : writing.then(send, send);
+    // The release is retried in the background, and `release()` reports its error.
+    lease.releasing.catch(() => {});
+    try {
+      await writing;
+    } catch (error) {
+      throw explainedByLoss(error, grant.loss);
+    } finally {
+      grant.discard();
+    }
   }
 
   /** A holder may keep only the signal. That cannot be observed, because the client must keep the signal too. */
@@ -312,6 +342,13 @@ async function release(ports: HandlePorts, lease: HeldLease, options: RequestOpt
     throw afterEffect(error, "The release continues in the background.");
   }
   if (session.closeDenial !== undefined) throw session.closeDenial;
+}
+
+/** The holder's own release looks like a revocation, so that reason explains only an error about the lease. */
+function explainedByLoss(error: unknown, loss: LeaseLostError | undefined): unknown {
+  if (loss === undefined || loss.reason === "closed") return error;
+  if (error instanceof LeaseLostError) return lostDuringWork(loss);
+  return loss.reason !== "revoked" || errorCode(error) === "STALE_TERM" ? lostDuringWork(loss, error) : error;
 }
 
 /** Frees a lease that this client has declared lost. Otherwise the lease would stay held until its session ends. */

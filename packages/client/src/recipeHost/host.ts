@@ -42,7 +42,7 @@ interface ClientParts extends WritePorts, Omit<RecipeHost, "kv" | "lease" | "shu
 /** Implements `RecipeHost`, and starts the supervisor on it. */
 export function hostRecipes(parts: ClientParts): RecipePorts {
   const { clock, logger, random, hold, warn, node, router, retrier, workTracker } = parts;
-  const { stateOf, forApplication, forJob } = LeaseHandle;
+  const { stateOf, forApplication, forJob, releaseBehind } = LeaseHandle;
   const kv: RecipeHost["kv"] = {
     ...parts.kv,
     write: parts.write,
@@ -57,6 +57,8 @@ export function hostRecipes(parts: ClientParts): RecipePorts {
     defaults: { holder: parts.holder, ttlMs: parts.sessionTtlMs },
     forApplication,
     forJob,
+    releaseBehind,
+    wasReleased: (held) => stateOf(held).wasReleased,
     use: (held) => workTracker.track(stateOf(held)),
     abandon: (held) => stateOf(held).abandon(),
     enclose: (held, isCall) => workTracker.enclose(stateOf(held), isCall),
