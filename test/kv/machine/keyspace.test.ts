@@ -72,6 +72,31 @@ describe("the keyspace", () => {
     },
   );
 
+  it.each([0, 1_000, undefined])(
+    "loads sorted records and then takes writes, if it packs above %s keys",
+    (limit) => {
+      const model: Model = new Map(Array.from({ length: 3_000 }, anyRecord).map((one) => [one.key, one]));
+      const keyspace = new Keyspace(limit);
+      const loading = keyspace.load();
+      for (const record of inRange(model, "", "")) {
+        const borrowed = Uint8Array.from(pairOf(record).value);
+        loading.add({ ...record, value: borrowed });
+        borrowed.fill(0);
+      }
+      loading.end();
+      expect([...model.keys()].filter((key) => !keyspace.has(key))).toEqual([]);
+      const small = inRange(model, "", "").filter(
+        ({ value }, at) => at >= (limit ?? Infinity) && value.length <= 2_048,
+      );
+      expect([...keyspace.stored()].filter((item) => item instanceof Uint8Array).length).toBe(small.length);
+      for (const record of Array.from({ length: 1_000 }, anyRecord)) {
+        keyspace.set(record);
+        model.set(record.key, record);
+      }
+      expectSame(keyspace, model);
+    },
+  );
+
   it("keeps few records of a large store as objects", () => {
     const keyspace = new Keyspace(1_000);
     const written = new Set<PairRecord>();

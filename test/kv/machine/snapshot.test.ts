@@ -1,16 +1,29 @@
 import {
   applyEntry,
+  bumpRevision,
+  type ContentRestoration,
+  comparableDigest,
   createSession,
   createStore,
   hashState,
+  restoreBackup,
   restoreContent,
   type StoreState,
+  verifyBackup,
   viewOf,
   writeContent,
 } from "@quorate/kv/machine";
-import { type CommandResult, resultBytes, type StoredKeyValue, sessionWindow } from "@quorate/protocol";
+import {
+  type Command,
+  type CommandResult,
+  resultBytes,
+  type StoredKeyValue,
+  sessionWindow,
+} from "@quorate/protocol";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+// The package does not export this module.
+import { formatMark } from "../../../packages/storage/src/formats.ts";
 import { histories } from "./harness/histories.ts";
 import { leaseHistories } from "./harness/leaseHistories.ts";
 import { createLog, put, remove, replay } from "./harness/log.ts";
@@ -175,6 +188,61 @@ describe("a snapshot of the store", () => {
     const pieces = [...writeContent(viewOf(log.state))];
     expect(Math.max(...pieces.map((piece) => piece.length))).toBeLessThan(270_000);
     expect(pieces.length).toBeGreaterThan(8);
+  });
+});
+
+describe("a backup", () => {
+  function read(restoration: ContentRestoration, content: Uint8Array): StoreState {
+    restoration.add(content);
+    return restoration.finish();
+  }
+
+  it("restores the same store as a snapshot, except for the history", () => {
+    fc.assert(
+      fc.property(fc.oneof(histories, leaseHistories), ({ entries }) => {
+        const state = replay(entries);
+        const restored = read(restoreBackup(formatMark.format), contentOf(state));
+        for (const each of [state, restored]) bumpRevision(each, each.revision + 1);
+        expect(hashState(restored)).toBe(hashState(state));
+      }),
+      { numRuns: 30 },
+    );
+  });
+
+  it("is verified without keeping its values", () => {
+    const log = createLog();
+    for (const length of [1, 5_000]) log.run(put(`k${length}`, "v".repeat(length)));
+    const verified = read(verifyBackup(formatMark.format), contentOf(log.state));
+    expect([...verified.pairs.records()].map(({ value }) => value.length)).toEqual([0, 0]);
+    expect(comparableDigest(verified)).toEqual(comparableDigest(log.state));
+  });
+
+  it("with any corrupted byte gets the same error or digest from a verification as from a restore", () => {
+    const log = createLog();
+    const session = log.openSession();
+    for (const [at, fields] of [{}, { ttlMs: 5_000 }, { attached: true }, {}].entries()) {
+      log.runIn({ session, sequence: at + 1, ackedBelow: 1 }, {
+        ...put(`k${at % 3}`, "v"),
+        ...fields,
+      } as Command);
+    }
+    const content = contentOf(log.state);
+    const outcomes = (start: () => ContentRestoration): string[] =>
+      [...content].flatMap((byte, at) =>
+        [0x01, 0x02].map((flip) => {
+          try {
+            return String(comparableDigest(read(start(), content.with(at, byte ^ flip))));
+          } catch (error) {
+            return String(error);
+          }
+        }),
+      );
+    const expected = outcomes(restoreContent);
+    for (const problem of ["ascending order", "descending order", "unknown key", "unknown session"]) {
+      expect(expected.join()).toContain(problem);
+    }
+    expect(outcomes(() => verifyBackup(formatMark.format))).toEqual(expected);
+    expect(outcomes(() => restoreBackup(formatMark.format))).toEqual(expected);
   });
 });
 

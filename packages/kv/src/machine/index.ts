@@ -20,7 +20,7 @@ export { createKeyMap, createOrderedMap, type OrderedMap } from "./orderedMap.ts
 export * from "./queue/reads.ts";
 export { type LimitUsage, storeUsage, userShare } from "./quota/accounts.ts";
 export { bytesOfNamespace, isNearlyFull, quotaWarning, warningShare } from "./quota/limits.ts";
-export { restoreBackup } from "./snapshot/earlierFormats.ts";
+export { restoreBackup, verifyBackup } from "./snapshot/backup.ts";
 export { comparableDigest, hashState } from "./snapshot/hashState.ts";
 export { sections } from "./snapshot/sections.ts";
 export { type ContentRestoration, restoreContent, writeBackup, writeContent } from "./snapshot/snapshot.ts";

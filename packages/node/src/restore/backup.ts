@@ -3,11 +3,13 @@ import { QuorateError } from "@quorate/base";
 import type { StoreSnapshot } from "@quorate/client";
 import { withVersionCheck } from "@quorate/kv";
 import {
+  type ContentRestoration,
   comparableDigest,
   restoreBackup,
   type StoreState,
   sessions,
   sizeOf,
+  verifyBackup,
   viewOf,
   writeBackup,
 } from "@quorate/kv/machine";
@@ -138,15 +140,16 @@ export async function inspectSnapshot(
   file: DescribedSnapshot,
   onProgress?: OnProgress,
 ): Promise<SnapshotSummary> {
-  return (await loadSnapshot(path, file, onProgress)).summary;
+  return (await loadSnapshot(path, file, verifyBackup, onProgress)).summary;
 }
 
 async function loadSnapshot(
   path: string,
   { format, header, membership }: DescribedSnapshot,
+  start: (format: number) => ContentRestoration,
   onProgress?: OnProgress,
 ): Promise<{ summary: SnapshotSummary; store: StoreState }> {
-  const restoration = restoreBackup(format);
+  const restoration = start(format);
   const pieces = counted(readSnapshotFile(path, header), (read) =>
     onProgress?.("Verifying", read, header.bytes),
   );
@@ -185,7 +188,7 @@ export async function restoreSnapshot(
   file: DescribedSnapshot,
   { dataDir, nodeId, ...options }: { readonly dataDir: string; readonly nodeId: NodeId } & NewClusterOptions,
 ): Promise<NewCluster> {
-  const { store, summary } = await loadSnapshot(path, file, options.onProgress);
+  const { store, summary } = await loadSnapshot(path, file, restoreBackup, options.onProgress);
   const {
     lastIncluded,
     configuration: { configuration },

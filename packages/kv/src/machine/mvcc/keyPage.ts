@@ -6,7 +6,7 @@
 import { ByteReader, ByteWriter, partitionPoint } from "@quorate/base/pure";
 import type { ByteString } from "@quorate/protocol";
 import { hashOfKey } from "./digest.ts";
-import { isSmall, type PairRecord, readRecord, writeRecord } from "./pairRecord.ts";
+import { isSmall, ownRecord, type PairRecord, readRecord, writeRecord } from "./pairRecord.ts";
 
 export interface KeyPage {
   /** Only the keyspace with this token may modify the page. */
@@ -85,7 +85,7 @@ export function setIn(page: KeyPage, record: PairRecord, packs: boolean): boolea
   page.packedBytes -= oldBytes;
   if (!packs || !isPackable(record)) return true;
   scratch.length = 0;
-  pack(record);
+  pack(scratch, record);
   // Reuse the old record's place, because V8 starts a full collection after each 64 MiB of new buffers.
   const offset = !page.isShared && scratch.length <= oldBytes ? (old as number) : buffer.length;
   if (offset + scratch.length > buffer.bytes.length) return false;
@@ -120,35 +120,67 @@ export function rebuild(
     items.slice(from, to).map((item) => {
       const offset = scratch.length;
       if (typeof item === "number") scratch.append(bytes.subarray(item, item + uint16At(bytes, item)));
-      else if (packs && isPackable(item)) pack(item);
+      else if (packs && isPackable(item)) pack(scratch, item);
       else return item;
       return offset;
     }),
   );
-  const packedBytes = scratch.length;
-  const buffer = packedBytes === 0 ? noBuffer : new ByteWriter(Math.floor(bufferGrowth * packedBytes));
-  buffer.append(scratch.bytes.subarray(0, packedBytes));
   const hashes = ([] as number[]).concat(...pages.map((page) => page.hashes.slice(from, to)));
   const items = ([] as KeyPage["items"]).concat(...moved);
-  return { owner, items, hashes, buffer, isShared: false, packedBytes };
+  return { owner, items, hashes, buffer: bufferOf(scratch), isShared: false, packedBytes: scratch.length };
+}
+
+/** Builds pages from records that arrive in key order. */
+export class PageBuilder {
+  readonly #items: KeyPage["items"] = [];
+  readonly #hashes: number[] = [];
+  /** Not `scratch`, because other pages may change between two records. */
+  readonly #packed = new ByteWriter(0);
+
+  get length(): number {
+    return this.#items.length;
+  }
+
+  /** The record may be borrowed. */
+  add(record: PairRecord, packs: boolean): void {
+    this.#items.push(packs && isPackable(record) ? pack(this.#packed, record) : ownRecord(record));
+    this.#hashes.push(hashOfKey(record.key));
+  }
+
+  /** Returns the page, and starts the next one. */
+  take(owner: object): KeyPage {
+    const [items, hashes] = [this.#items.splice(0), this.#hashes.splice(0)];
+    const buffer = bufferOf(this.#packed);
+    this.#packed.length = 0;
+    return { owner, items, hashes, buffer, isShared: false, packedBytes: buffer.length };
+  }
 }
 
 function isPackable(record: PairRecord): boolean {
   return isSmall(record) && record.key.length <= maxPackedKeyBytes;
 }
 
-/** Appends the record to `scratch`. */
-function pack(record: PairRecord): void {
-  const offset = scratch.length;
+/** Appends the record to `out`, and returns its offset. */
+function pack(out: ByteWriter, record: PairRecord): number {
+  const offset = out.length;
   // The size is not known yet.
-  scratch.byte(0);
-  scratch.byte(0);
-  for (let shift = 0; shift < 32; shift += 8) scratch.byte(record.hash >> shift);
-  scratch.byteString(record.key);
-  writeRecord(scratch, record);
-  const size = scratch.length - offset;
-  scratch.bytes[offset] = size;
-  scratch.bytes[offset + 1] = size >> 8;
+  out.byte(0);
+  out.byte(0);
+  for (let shift = 0; shift < 32; shift += 8) out.byte(record.hash >> shift);
+  out.byteString(record.key);
+  writeRecord(out, record);
+  const size = out.length - offset;
+  out.bytes[offset] = size;
+  out.bytes[offset + 1] = size >> 8;
+  return offset;
+}
+
+/** Returns a copy of `records` with room for later writes. */
+function bufferOf({ bytes, length }: ByteWriter): ByteWriter {
+  if (length === 0) return noBuffer;
+  const buffer = new ByteWriter(Math.floor(bufferGrowth * length));
+  buffer.append(bytes.subarray(0, length));
+  return buffer;
 }
 
 function packedBytesAt({ items, buffer }: KeyPage, at: number): number {

@@ -8,6 +8,7 @@ import {
   isWasteful,
   type KeyPage,
   keyAt,
+  PageBuilder,
   rankIn,
   rebuild,
   recordAt,
@@ -91,6 +92,29 @@ export class Keyspace {
       this.#pages[number] = this.#rebuilt([page]);
       if (!hasRoom) this.#packingCredit = Math.max(this.#packingCredit - length, -this.#maxPageKeys);
     }
+  }
+
+  /**
+   * Fills an empty keyspace from records in ascending key order, without searching or splitting a page. The records may
+   * be borrowed. Use the keyspace only after `end`.
+   */
+  load(): { add(record: PairRecord): void; end(): void } {
+    const builder = new PageBuilder();
+    const endPage = (): void => this.#replace(this.#bounds.length, 1, builder.take(this.#owner));
+    let lastKey = "";
+    return {
+      add: (record) => {
+        // A page is left half full, as after a split.
+        if (2 * builder.length >= this.#maxPageKeys) {
+          endPage();
+          this.#bounds.push(lastKey);
+        }
+        this.size += 1;
+        builder.add(record, this.isLarge);
+        lastKey = record.key;
+      },
+      end: endPage,
+    };
   }
 
   delete(key: ByteString): void {

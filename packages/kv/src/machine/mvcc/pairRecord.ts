@@ -50,7 +50,12 @@ export function writeRecord(sink: Sink, record: PairRecord): void {
 
 /** Reads what `writeRecord` wrote. Computes the hash unless it is given. */
 export function readRecord(source: Source, key: ByteString, hash?: number): PairRecord {
-  const pair = {
+  return ownRecord(borrowRecord(source, key, hash));
+}
+
+/** Like `readRecord`, but the value is a part of the source's buffer. To keep it, pack it or use `ownRecord`. */
+export function borrowRecord(source: Source, key: ByteString, hash?: number): PairRecord {
+  const record: { -readonly [Name in keyof StoredKeyValue]: StoredKeyValue[Name] } & { hash: number } = {
     key,
     value: source.view("value", maxValueBytes),
     // A failed read returns no format, and the pair is hashed before the caller sees the failure.
@@ -58,16 +63,26 @@ export function readRecord(source: Source, key: ByteString, hash?: number): Pair
     createRevision: source.varint("createRevision"),
     modRevision: source.varint("modRevision"),
     version: source.varint("version"),
+    hash: 0,
   };
   const session = source.varint("session");
-  if (session === 0) return recordOf(pair, hash);
-  const alias = optionalAlias.read(source, "alias");
-  return recordOf(alias === undefined ? { ...pair, session } : { ...pair, session, alias }, hash);
+  if (session !== 0) {
+    record.session = session;
+    const alias = optionalAlias.read(source, "alias");
+    if (alias !== undefined) record.alias = alias;
+  }
+  record.hash = hash ?? hashOf(record);
+  return record;
+}
+
+/** Returns an equal record that does not share its value with a buffer. */
+export function ownRecord(record: PairRecord): PairRecord {
+  return typeof record.value === "string" ? record : recordOf(record as StoredKeyValue, record.hash);
 }
 
 /** Returns true if the record may be packed into a shared buffer. A large value has a buffer of its own already. */
 export function isSmall(record: PairRecord | undefined): boolean {
-  return typeof record?.value !== "object";
+  return record === undefined || record.value.length <= maxStringBytes;
 }
 
 /** Writes a record for `unpackRecord`. */

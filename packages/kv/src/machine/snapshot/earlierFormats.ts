@@ -15,28 +15,25 @@ import {
   sequenceField,
 } from "@quorate/protocol";
 import { bytesOfValue, type PairRecord, pairOf, recordOf } from "../mvcc/pairRecord.ts";
+import type { Section } from "./section.ts";
 import {
   acquisitionFields,
   acquisitions,
   messageFields,
   messages,
-  pairs,
   responses,
-  type Section,
   type SectionTable,
   type StoredMessage,
   sections,
   storedPair,
 } from "./sections.ts";
-import { type ContentRestoration, restoreContent } from "./snapshot.ts";
 
-/** Like `restoreContent`, for a backup that was written in the disk format `format`. */
-export function restoreBackup(format: number): ContentRestoration {
-  const table = format === 19 ? format19() : format === 20 ? format20() : sections;
-  return restoreContent(undefined, undefined, table);
+/** Returns the sections for a backup in the disk format `format`. `pairs` restores the converted pairs. */
+export function sectionsOf(format: number, pairs: Section<unknown>): SectionTable {
+  return format === 19 ? format19(pairs) : format === 20 ? format20(pairs) : { ...sections, pairs };
 }
 
-function format20(): SectionTable & { readonly pairs: Section<unknown> } {
+function format20(pairs: Section<unknown>): SectionTable & { readonly pairs: Section<unknown> } {
   const { requestHandover, ...acquisition } = acquisitionFields;
   const { maxAttempts, ...message } = messageFields;
   return {
@@ -52,8 +49,8 @@ function format20(): SectionTable & { readonly pairs: Section<unknown> } {
   };
 }
 
-function format19(): SectionTable {
-  const later = format20();
+function format19(pairs: Section<unknown>): SectionTable {
+  const later = format20(pairs);
   const { requestHandover, isElection, ...acquisition } = acquisitionFields;
   const response = union({
     ...resultVariants,

@@ -65,9 +65,8 @@ import { storeResponse } from "../exactlyOnce.ts";
 import { hostedMachine } from "../hostedCommands.ts";
 import { countPair } from "../keys/writes.ts";
 import { hasRoom, idleKey, isFree, leaseOf } from "../lease/waiters.ts";
-import { addChange, type Change, changeAt } from "../mvcc/history.ts";
 import { type KeyTimer, type MessageTimer, setKeyTimer } from "../mvcc/keyTimers.ts";
-import { type PairRecord, readRecord, writeRecord } from "../mvcc/pairRecord.ts";
+import { borrowRecord, type PairRecord, writeRecord } from "../mvcc/pairRecord.ts";
 import { charge } from "../quota/accounts.ts";
 import { countAcquisition, countDelay } from "../quota/limits.ts";
 import { type HostedMachine, type LoggedCommand, piecesOf, storeCommand } from "../state/machines.ts";
@@ -88,48 +87,8 @@ import {
   type StoreState,
 } from "../state/store.ts";
 import { setVersion } from "../version.ts";
-
-/** One kind of record. A section without records is omitted, and that part of the state is restored as empty. */
-export interface Section<Item> {
-  /** A unique number from 1 to 255, which never changes its meaning. */
-  readonly tag: number;
-  /** A record must not exceed a few megabytes, so give the items of an unbounded list their own section. */
-  readonly record: Field<Item>;
-  /** Lists the records in an order that is the same on all nodes. */
-  list(view: StoreState): Iterable<Item>;
-  /** The records for `writeContent`, if some of them are available as the bytes that `record` would write. */
-  stored?(view: StoreState): Iterable<Item | Uint8Array>;
-  /** The records for `writeBackup`, if those of `list` contain something that must stay in the cluster. */
-  exported?(view: StoreState): Iterable<Item>;
-  /** The records for `hashState`, if they differ from those of `list`. */
-  hashed?(state: StoreState): Iterable<Item>;
-  /** Starts restoring into `state`, which already contains the earlier sections. Throws if a record is invalid. */
-  restore(state: StoreState): Restoration<Item>;
-}
-
-export interface Restoration<Item> {
-  add(item: Item): void;
-  /** Called after the last record. */
-  end?(): void;
-}
-
-export function malformed(what: string): Error {
-  return new Error(`The content of the snapshot is malformed: ${what}.`);
-}
-
-export function check(holds: boolean, problem: string): asserts holds {
-  if (!holds) throw malformed(problem);
-}
-
-/** Checks that the parts of a row agree on the type of its records, and then erases that type. */
-function section<Item>(row: Section<Item>): Section<unknown> {
-  return row as Section<unknown>;
-}
-
-/** The `restore` of a section whose records are restored one at a time. */
-function each<Item>(add: (state: StoreState, item: Item) => void): Section<Item>["restore"] {
-  return (state) => ({ add: (item) => add(state, item) });
-}
+import { history } from "./historySection.ts";
+import { check, each, type Restoration, type Section, section } from "./section.ts";
 
 const id = byteString(1, maxIdChars);
 
@@ -322,51 +281,38 @@ export const responses: Section<unknown> = section({
 
 // Keys
 
-// These fields are written by hand, because a store has millions of them and `struct` is slower.
-
+/** Written by hand, because a store has millions of pairs and `struct` is slower. Reading borrows the value. */
 export const storedPair: Field<PairRecord> = {
   write(sink, pair) {
     sink.byteString(pair.key);
     writeRecord(sink, pair);
   },
-  read: (source) => readRecord(source, keyField.read(source, "key")),
+  read: (source) => borrowRecord(source, keyField.read(source, "key")),
   validate: ({ key }) => keyField.validate(key, "key"),
 };
 
-const storedChange: Field<Omit<Change, "after">> = {
-  write(sink, { revision, key, before }) {
-    sink.varint(revision);
-    sink.byteString(key);
-    boolean.write(sink, before !== undefined);
-    if (before !== undefined) writeRecord(sink, before);
-  },
-  read(source) {
-    const revision = source.varint("revision");
-    const key = keyField.read(source, "key");
-    return { revision, key, before: boolean.read(source, "before") ? readRecord(source, key) : undefined };
-  },
-  validate: ({ key }) => keyField.validate(key, "key"),
-};
-
-/** Sorted by key. */
-export const pairs: Section<unknown> = section({
-  tag: 8,
-  record: storedPair,
-  list: (view) => view.pairs.records(),
-  stored: (view) => view.pairs.stored(),
-  restore(state) {
-    let lastKey = "";
-    const add = (pair: PairRecord): void => {
-      check(pair.key > lastKey, "keys are not in ascending order");
-      lastKey = pair.key;
-      const session = pair.session === undefined ? undefined : restoredSession(state, pair.session);
-      check(pair.alias === session?.alias, "a key does not have the alias of its session");
-      state.pairs.set(pair);
-      countPair(state, pair, 1);
-    };
-    return { add };
-  },
-});
+/** Sorted by key. A restore checks and counts each pair, and stores what `keep` returns for it. */
+export function pairsSection(keep: (pair: PairRecord) => PairRecord = (pair) => pair): Section<unknown> {
+  return section({
+    tag: 8,
+    record: storedPair,
+    list: (view) => view.pairs.records(),
+    stored: (view) => view.pairs.stored(),
+    restore(state) {
+      const loading = state.pairs.load();
+      let lastKey = "";
+      const add = (pair: PairRecord): void => {
+        check(pair.key > lastKey, "keys are not in ascending order");
+        lastKey = pair.key;
+        const session = pair.session === undefined ? undefined : restoredSession(state, pair.session);
+        check(pair.alias === session?.alias, "a key does not have the alias of its session");
+        loading.add(keep(pair));
+        countPair(state, pair, 1);
+      };
+      return { add, end: loading.end };
+    },
+  });
+}
 
 const keyTimers = section({
   tag: 9,
@@ -382,42 +328,6 @@ const keyTimers = section({
     check(state.pairs.has(timer.key), "a key timer refers to an unknown key");
     setKeyTimer(state, timer.key, timer);
   }),
-});
-
-/**
- * The history is listed newest first, one record per change. The new pair is omitted, because it can be derived from
- * the key's next change or current value. The section thus contains only the data that counts towards `historyBytes`,
- * so its size is at most about `historyBytes`.
- */
-const history = section({
-  tag: 10,
-  record: storedChange,
-  *list({ history }) {
-    for (let at = history.end - 1; at >= history.first; at -= 1) yield changeAt(history, at);
-  },
-  restore(state) {
-    const changes: Change[] = [];
-    /** The record of each key before its oldest change so far. */
-    const earlier = new Map<ByteString, PairRecord | undefined>();
-    return {
-      add({ revision, key, before }) {
-        check(
-          revision <= (changes.at(-1) ?? state).revision && revision > state.history.oldestRevision,
-          "history revisions are out of range or not in descending order",
-        );
-        changes.push({
-          revision,
-          key,
-          before,
-          after: earlier.has(key) ? earlier.get(key) : state.pairs.record(key),
-        });
-        earlier.set(key, before);
-      },
-      end() {
-        for (const change of changes.reverse()) addChange(state.history, change);
-      },
-    };
-  },
 });
 
 // Leases
@@ -678,7 +588,7 @@ export const sections: SectionTable = {
   headroomAccounts,
   sessions,
   responses,
-  pairs,
+  pairs: pairsSection(),
   keyTimers,
   history,
   leases,

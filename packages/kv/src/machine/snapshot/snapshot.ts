@@ -12,7 +12,8 @@
 import { ByteReader, ByteWriter, isBytes } from "@quorate/base/pure";
 import type { StoreThresholds } from "../mvcc/thresholds.ts";
 import { createStore, type StoreState } from "../state/store.ts";
-import { check, malformed, type Restoration, type Section, type SectionTable, sections } from "./sections.ts";
+import { check, malformed, type Restoration, type Section } from "./section.ts";
+import { type SectionTable, sections } from "./sections.ts";
 
 /** The header never changes. A later cluster version adds sections and fields instead. */
 const header = Uint8Array.of(0x51, 0x4b, 0x56, 10);
@@ -168,6 +169,7 @@ function frameReader(state: StoreState, table: readonly Section<unknown>[]): (fr
   };
 }
 
+/** Never overwrites what it has returned, because a record may borrow those bytes. */
 class ByteQueue {
   #bytes: Uint8Array = new Uint8Array(0);
   #from = 0;
