@@ -221,7 +221,7 @@ it("a watch that catches up gets many whole revisions in a response, in order, a
     await world.sleep(100);
     const received = responses.slice(1).map(({ events = [] }) => events.map(({ kv }) => kv?.mod_revision));
     expect(received.flat()).toEqual(revisions);
-    expect(received.map(({ length }) => length)).toEqual([15, 15, 1, 15, 14, 1, 1]);
+    expect(received.map(({ length }) => length)).toEqual([30, 1, 29, 1, 1]);
     expect(responses.slice(1).map(({ header }) => header?.revision)).toEqual(
       received.map((all) => all.at(-1)),
     );

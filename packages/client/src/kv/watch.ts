@@ -326,18 +326,14 @@ class KeyWatch implements Watch<WatchEvent> {
   }
 }
 
-function eventOf({ key, pair, previous }: WatchedChange, revision: number, last: boolean): ChangeEvent {
-  const change = {
-    key: textOfByteString(key),
-    keyBytes: bytesOf(key),
-    revision,
-    last,
-    previous: previous === undefined ? undefined : keyValueOf(previous, false),
-  };
+function eventOf(change: WatchedChange, revision: number, last: boolean): ChangeEvent {
+  const key = textOfByteString(change.key);
+  const keyBytes = bytesOf(change.key);
+  const previous = change.previous && keyValueOf(change.previous, false);
   return refusingEventNames(
-    pair === undefined
-      ? { kind: "delete", ...change }
-      : { kind: "put", ...change, entry: keyValueOf(pair, false) },
+    change.pair === undefined
+      ? { kind: "delete", key, keyBytes, revision, last, previous }
+      : { kind: "put", key, keyBytes, revision, last, previous, entry: keyValueOf(change.pair, false) },
   );
 }
 

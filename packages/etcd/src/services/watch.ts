@@ -40,9 +40,11 @@ const maxProgressDue = 1_024;
 const maxCompactedIds = 1_024;
 /** Held events do not count as unsent bytes yet, so only small revisions are held, and only a few on each stream. */
 const maxHeldRevisionBytes = 4_096;
-const maxHeldBytes = 32_768;
+const maxHeldBytes = 131_072;
 /** The `sizeOf` of a response without its events. */
 const envelopeBytes = 128;
+/** The `sizeOf` of an event without its keys and values. */
+const eventBytes = 64;
 
 export class WatchStream implements Handler<"Watch"> {
   readonly #context: Context;
@@ -190,7 +192,7 @@ export class WatchStream implements Handler<"Watch"> {
     if (body.kind !== "changed" || !watch.wantsEvents) return;
     const { revision, changes, more } = body;
     const events = changes.map((change) => this.#eventOf(change, revision));
-    const bytes = sizeOf(events);
+    const bytes = events.reduce((sum, { kv, prev_kv }) => sum + eventBytes + sizeOf(kv) + sizeOf(prev_kv), 0);
     const part = watch.fragments ? undefined : watch.parts[0];
     if (part === undefined) watch.parts.push({ events, bytes });
     else {

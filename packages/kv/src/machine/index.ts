@@ -12,7 +12,7 @@ export { beginGrace, graceWarning, requiredGraceMs } from "./lease/grace.ts";
 export * from "./lease/reads.ts";
 export { effectiveTtlMs, releasableSessions, removedOwners } from "./lease/sessions.ts";
 export { canGrant } from "./lease/waiters.ts";
-export { type Change, type History, type RevisionRecord, recordAfter } from "./mvcc/history.ts";
+export { type Change, type History, type RevisionRecord, recordAfter, recordsAfter } from "./mvcc/history.ts";
 export { downMsOf, firstDueMs } from "./mvcc/keyTimers.ts";
 export { pairOf } from "./mvcc/pairRecord.ts";
 export { defaultThresholds, type StoreThresholds } from "./mvcc/thresholds.ts";

@@ -199,14 +199,26 @@ export function* changesAfter(history: History, revision: number): Generator<Cha
 
 /** Returns the first revision after `previous`, if there is one. Visits none of its changes, which can be very many. */
 export function recordAfter(history: History, previous: number): RevisionRecord | undefined {
+  return recordsAfter(history, previous, 1)[0];
+}
+
+/** Like `recordAfter`, but goes on until the revisions have at least `changes` changes, or the history ends. */
+export function recordsAfter(history: History, previous: number, changes: number): RevisionRecord[] {
   const { pageLength } = history;
+  const records: RevisionRecord[] = [];
   let at = firstAfter(history, previous);
-  if (at === history.end) return undefined;
-  const revision = revisionAt(history, at);
-  const parts: Change[][] = [];
-  for (const end = firstAfter(history, revision); at < end; at += (parts.at(-1) as Change[]).length) {
-    const part = pageOf(history, at).changes.slice(at % pageLength, (at % pageLength) + end - at);
-    parts.push(part.map((change, offset) => change ?? changeAt(history, at + offset)));
+  for (const limit = Math.min(at + changes, history.end); at < limit; ) {
+    const revision = revisionAt(history, at);
+    if (at + 1 === history.end || revisionAt(history, at + 1) > revision) {
+      records.push({ revision, parts: [[changeAt(history, at++)]] });
+      continue;
+    }
+    const parts: Change[][] = [];
+    for (const end = firstAfter(history, revision); at < end; at += (parts.at(-1) as Change[]).length) {
+      const part = pageOf(history, at).changes.slice(at % pageLength, (at % pageLength) + end - at);
+      parts.push(part.map((change, offset) => change ?? changeAt(history, at + offset)));
+    }
+    records.push({ revision, parts });
   }
-  return { revision, parts };
+  return records;
 }

@@ -102,7 +102,7 @@ export function pairOf(record: PairRecord, value: Uint8Array = bytesOfValue(reco
   const { key, format, createRevision, modRevision, version, session, alias } = record;
   const pair = { key, value, format, createRevision, modRevision, version };
   if (session === undefined) return pair;
-  return alias === undefined ? { ...pair, session } : { ...pair, session, alias };
+  return Object.assign(pair, alias === undefined ? { session } : { session, alias });
 }
 
 /** Allocating a buffer costs more than the rest of a read, so consecutive reads fill one buffer. */

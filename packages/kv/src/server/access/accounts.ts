@@ -136,10 +136,11 @@ export class Account {
 
   /** Like `total`, but counts each user only up to its share. */
   totalWithinShares(resource: Resource): number {
-    const { used, greedy, limit } = this.#pools[resource];
+    const pool = this.#pools[resource];
     let excess = 0;
-    for (const { held } of greedy) excess += Math.max(0, held[resource] - Math.ceil(limit * userShare));
-    return used - excess;
+    for (const { held } of pool.greedy)
+      excess += Math.max(0, held[resource] - Math.ceil(pool.limit * userShare));
+    return pool.used - excess;
   }
 }
 

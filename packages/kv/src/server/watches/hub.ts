@@ -4,14 +4,13 @@
  * Live watches receive each revision after it is applied. A watch is behind if it starts in the past or was
  * blocked by flow control. All watches that are behind share one scan of the history, called a walk, even if thousands
  * of them reconnect at once. Live delivery and the walk both run on the node's scheduler, and each step serves one
- * watch. Any watch may be added or removed between two steps.
+ * watch, or sends a few small responses. Any watch may be added or removed between two steps.
  *
  * A watch never goes backwards. If its start revision is ahead of this node, the watch waits for the node to catch up.
  */
-import { partitionPoint, type Scheduler, type Steps, type WorkQueue } from "@quorate/base";
+import type { Scheduler, Steps, WorkQueue } from "@quorate/base";
 import {
   changeBytes,
-  isInRange,
   type KeyRange,
   maxChangesBytes,
   maxChangesInResponse,
@@ -28,9 +27,11 @@ import {
   pairOf,
   type RevisionRecord,
   recordAfter,
+  recordsAfter,
   type StoreState,
 } from "../../machine/index.ts";
 import { type Account, unitsOf } from "../access/accounts.ts";
+import { candidatesOf, type Selector, wantedAtOnce, wantedOf } from "./selection.ts";
 import { WatchIndex } from "./watchIndex.ts";
 
 export interface WatchHubPorts {
@@ -55,6 +56,12 @@ const maxLiveLag = 1_024;
  * history. The remaining live watches can then catch up.
  */
 const largeGroup = 64;
+/** The walk looks up this many changes at a time. */
+const changesPerLookup = 64;
+/** A step ends once its work has this weight. A response also weighs its bytes. */
+const stepWeight = 16_384;
+const responseWeight = 256;
+const visitWeight = 64;
 
 export class WatchHub {
   /** Live watches have received everything up to this revision. */
@@ -72,6 +79,7 @@ export class WatchHub {
   #bufferedBytes = 0;
   #liveReadsHistory = false;
   #isWalking = false;
+  #weight = 0;
 
   constructor(ports: WatchHubPorts, owner?: Account) {
     const { revision } = ports.store();
@@ -198,7 +206,7 @@ export class WatchHub {
   }
 
   *#deliverBuffered(record: RevisionRecord, bytes: number): Steps {
-    yield* this.#deliver(record, this.#live);
+    yield* this.#deliver([record], this.#live);
     this.#bufferedBytes -= bytes;
   }
 
@@ -233,15 +241,18 @@ export class WatchHub {
   /** Delivers revisions from the history. When the generator returns, `walk` is at the store's current revision. */
   *#readHistory(walk: Walk): Steps {
     while (walk.watches.size > 0) {
-      const { history } = this.#ports.store();
+      const { history, revision } = this.#ports.store();
+      // After its slowest watch has been blocked, the walk need not visit the revisions that the others already have.
+      if (walk === this.#behind && walk.watches.size <= changesPerLookup) {
+        walk.at = Math.max(walk.at, Math.min(revision, ...Array.from(walk.watches, ({ next }) => next - 1)));
+      }
       if (history.oldestRevision > walk.at) {
         yield* this.#dropCompacted(walk, history.oldestRevision);
         continue;
       }
-      const record = recordAfter(history, walk.at);
-      if (record === undefined) break;
-      yield* this.#deliver(record, walk);
-      yield;
+      const records = recordsAfter(history, walk.at, changesPerLookup);
+      if (records.length === 0) break;
+      yield* this.#deliver(records, walk);
     }
     walk.at = this.#ports.store().revision;
   }
@@ -255,35 +266,41 @@ export class WatchHub {
     }
   }
 
-  *#deliver({ revision, parts }: RevisionRecord, walk: Walk): Steps {
+  *#deliver(records: readonly RevisionRecord[], walk: Walk): Steps {
     const { watches } = walk;
     const isLive = walk === this.#live;
-    walk.at = revision;
-    const candidates = candidatesOf(parts, watches);
-    const demotes = isLive && candidates.length > largeGroup && this.#appliedRevision - revision > maxLiveLag;
-    const selectors: ReturnType<typeof rangeSelector>[] = [];
-    for (const [ordinal, watch] of candidates.entries()) {
-      if (ordinal > 0) yield;
-      const wanted: Change[] = [];
-      for (const [at, changes] of parts.entries()) {
-        if (revision < watch.next || !watches.has(watch)) break;
-        const isNew = selectors[at] === undefined;
-        selectors[at] ??= rangeSelector(changes);
-        const selected = selectors[at](watch.range);
-        for (const change of selected) if (watch.wants(change)) wanted.push(change);
-        if (at < parts.length - 1 && (isNew || selected.length > 0)) yield;
-      }
-      if (wanted.length === 0) continue;
-      while (watch.next <= revision && watches.has(watch)) {
-        if (demotes || !watch.hasRoom || !watch.deliver(revision, wanted)) {
-          this.#park(watch, watches, revision);
-        } else if (watch.next === revision) {
-          yield;
+    for (const { revision, parts } of records) {
+      walk.at = revision;
+      const candidates = candidatesOf(parts, watches);
+      const demotes =
+        isLive && candidates.length > largeGroup && this.#appliedRevision - revision > maxLiveLag;
+      const selectors: Selector[] = [];
+      for (const watch of candidates) {
+        if (this.#endsStep(visitWeight)) yield;
+        if (revision < watch.next) continue;
+        const few = wantedAtOnce(parts, watch);
+        const wanted = few ?? (yield* wantedOf(parts, selectors, watch, () => watches.has(watch)));
+        const sentBytes = watch.sentBytes;
+        while (wanted.length > 0 && watch.next <= revision && watches.has(watch)) {
+          if (demotes || !watch.hasRoom || !watch.deliver(revision, wanted)) {
+            this.#park(watch, watches, revision);
+            if (demotes) this.resume(watch);
+          } else if (watch.next === revision) {
+            yield;
+          }
         }
+        if (this.#endsStep(few ? responseWeight + watch.sentBytes - sentBytes : stepWeight)) yield;
       }
-      if (demotes) this.resume(watch);
+      if (isLive) this.deliveredRevision = revision;
+      if (this.#endsStep(visitWeight)) yield;
     }
-    if (isLive) this.deliveredRevision = revision;
+  }
+
+  #endsStep(weight: number): boolean {
+    this.#weight += weight;
+    if (this.#weight < stepWeight) return false;
+    this.#weight = 0;
+    return true;
   }
 
   #park(watch: ServedWatch, watches: WatchIndex<ServedWatch>, revision: number): void {
@@ -312,35 +329,6 @@ function recordBytes({ parts }: RevisionRecord): number {
     }
   }
   return bytes;
-}
-
-/**
- * Returns the watches that the changes affect. The result may also contain duplicates and unaffected watches.
- * The running time is linear in the number of changes plus the number of watches.
- */
-function candidatesOf(parts: RevisionRecord["parts"], watches: WatchIndex<ServedWatch>): ServedWatch[] {
-  if (parts.reduce((sum, { length }) => sum + length, 0) > watches.size) return [...watches];
-  const found: ServedWatch[] = [];
-  for (const { key } of parts.flat()) {
-    watches.visit(key, (watch) => {
-      if (found.at(-1) !== watch) found.push(watch);
-    });
-    if (found.length > watches.size) return [...watches];
-  }
-  return found;
-}
-
-/** Returns a function that selects the changes within a range, in their original order. */
-function rangeSelector(changes: readonly Change[]): (range: KeyRange) => Change[] {
-  if (changes.length <= 8) return (range) => changes.filter(({ key }) => isInRange(key, range));
-  const keyAt = (at: number): string => (changes[at] as Change).key;
-  const byKey = changes.map((_, at) => at).sort((a, b) => (keyAt(a) < keyAt(b) ? -1 : 1));
-  const firstFrom = (key: string): number =>
-    partitionPoint(0, byKey.length, (at) => keyAt(byKey[at] as number) < key);
-  return ({ from, to }) => {
-    const slots = byKey.slice(firstFrom(from), to === "" ? undefined : firstFrom(to)).sort((a, b) => a - b);
-    return slots.map((at) => changes[at] as Change);
-  };
 }
 
 /** The connection that receives a watch's responses. */
@@ -382,11 +370,11 @@ export class ServedWatch {
    * client reads too slowly.
    */
   headroom = 0;
+  sentBytes = 0;
   readonly #filter: WatchFilter;
   readonly #previous: boolean;
   /** The number of changes in revision `next` that have been sent. */
   #sentOfNext = 0;
-  #sentBytes = 0;
   #consumedBytes = 0;
 
   constructor(
@@ -410,7 +398,7 @@ export class ServedWatch {
    * consumes only whole revisions, so it could not free any space in the window until it had received the rest.
    */
   get hasRoom(): boolean {
-    const isOpen = this.#sentOfNext > 0 || this.#sentBytes - this.#consumedBytes < watchWindowBytes;
+    const isOpen = this.#sentOfNext > 0 || this.sentBytes - this.#consumedBytes < watchWindowBytes;
     return isOpen && this.sink.awaitRoom(0);
   }
 
@@ -419,7 +407,7 @@ export class ServedWatch {
    * bytes sent.
    */
   consumed(bytes: number): boolean {
-    if (bytes > this.#sentBytes || bytes < this.#consumedBytes) return false;
+    if (bytes > this.sentBytes || bytes < this.#consumedBytes) return false;
     this.#consumedBytes = bytes;
     return true;
   }
@@ -445,7 +433,7 @@ export class ServedWatch {
     const more = this.#sentOfNext + part.length < changes.length;
     this.#sentOfNext = more ? this.#sentOfNext + part.length : 0;
     this.next = more ? revision : revision + 1;
-    this.#sentBytes += partBytes;
+    this.sentBytes += partBytes;
     this.sink.send(this.id, { kind: "changed", revision, changes: part, more });
     return true;
   }
