@@ -168,12 +168,13 @@ function serve(
   stream.on("close", () => {
     timers.clearTimeout(timer);
     exchange.close();
-    // See the listener for this event in `Exchange.run`.
-    stream.removeAllListeners("removeListener").removeAllListeners();
+    // The listeners would keep the call in memory (see `Exchange.run`). Node.js's own one would slow their removal.
+    stream.removeAllListeners("removeListener").removeAllListeners().on("error", ignore);
   });
   void exchange.run(stream, (requests) => requests.messages());
 }
 
+/** A class, for the reason given in `handlers.ts`. */
 class GrpcChannel implements Channel {
   readonly codec: Codec = protobuf;
   readonly method: Method;

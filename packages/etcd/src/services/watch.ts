@@ -217,7 +217,7 @@ export class WatchStream implements Handler<"Watch"> {
     watch.partsBytes = 0;
     watch.isIdle = false;
     const [first] = parts;
-    if (!watch.source.isLive && parts.length === 1 && first && first.bytes <= maxHeldRevisionBytes) {
+    if (parts.length === 1 && first && first.bytes <= maxHeldRevisionBytes && !watch.source.isLive) {
       this.#hold(watch, revision, first);
       return;
     }
