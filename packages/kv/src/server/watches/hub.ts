@@ -4,7 +4,7 @@
  * Live watches receive each revision after it is applied. A watch is behind if it starts in the past or was
  * blocked by flow control. All watches that are behind share one scan of the history, called a walk, even if thousands
  * of them reconnect at once. Live delivery and the walk both run on the node's scheduler, and each step serves one
- * watch, or sends a few small responses. Any watch may be added or removed between two steps.
+ * watch for each of a few small revisions. Any watch may be added or removed between two steps.
  *
  * A watch never goes backwards. If its start revision is ahead of this node, the watch waits for the node to catch up.
  */
@@ -58,10 +58,8 @@ const maxLiveLag = 1_024;
 const largeGroup = 64;
 /** The walk looks up this many changes at a time. */
 const changesPerLookup = 64;
-/** A step ends once its work has this weight. A response also weighs its bytes. */
-const stepWeight = 16_384;
-const responseWeight = 256;
-const visitWeight = 64;
+/** The walk goes on to the next revision in the same step, unless the step has sent this many bytes. */
+const stepBytes = 8_192;
 
 export class WatchHub {
   /** Live watches have received everything up to this revision. */
@@ -79,7 +77,6 @@ export class WatchHub {
   #bufferedBytes = 0;
   #liveReadsHistory = false;
   #isWalking = false;
-  #weight = 0;
 
   constructor(ports: WatchHubPorts, owner?: Account) {
     const { revision } = ports.store();
@@ -253,6 +250,7 @@ export class WatchHub {
       const records = recordsAfter(history, walk.at, changesPerLookup);
       if (records.length === 0) break;
       yield* this.#deliver(records, walk);
+      yield;
     }
     walk.at = this.#ports.store().revision;
   }
@@ -269,18 +267,26 @@ export class WatchHub {
   *#deliver(records: readonly RevisionRecord[], walk: Walk): Steps {
     const { watches } = walk;
     const isLive = walk === this.#live;
+    let room = stepBytes;
     for (const { revision, parts } of records) {
+      if (room <= 0) {
+        yield;
+        room = stepBytes;
+      }
       walk.at = revision;
       const candidates = candidatesOf(parts, watches);
       const demotes =
         isLive && candidates.length > largeGroup && this.#appliedRevision - revision > maxLiveLag;
       const selectors: Selector[] = [];
+      // Even a watch that is skipped takes a little time.
+      room -= candidates.length;
+      let served = 0;
       for (const watch of candidates) {
-        if (this.#endsStep(visitWeight)) yield;
         if (revision < watch.next) continue;
+        if (served++ > 0) yield;
         const few = wantedAtOnce(parts, watch);
         const wanted = few ?? (yield* wantedOf(parts, selectors, watch, () => watches.has(watch)));
-        const sentBytes = watch.sentBytes;
+        const { sentBytes } = watch;
         while (wanted.length > 0 && watch.next <= revision && watches.has(watch)) {
           if (demotes || !watch.hasRoom || !watch.deliver(revision, wanted)) {
             this.#park(watch, watches, revision);
@@ -289,18 +295,10 @@ export class WatchHub {
             yield;
           }
         }
-        if (this.#endsStep(few ? responseWeight + watch.sentBytes - sentBytes : stepWeight)) yield;
+        room -= few === undefined ? stepBytes : watch.sentBytes - sentBytes;
       }
       if (isLive) this.deliveredRevision = revision;
-      if (this.#endsStep(visitWeight)) yield;
     }
-  }
-
-  #endsStep(weight: number): boolean {
-    this.#weight += weight;
-    if (this.#weight < stepWeight) return false;
-    this.#weight = 0;
-    return true;
   }
 
   #park(watch: ServedWatch, watches: WatchIndex<ServedWatch>, revision: number): void {
