@@ -53,7 +53,7 @@ itUnderFaults(
   },
 );
 
-/** Every revision from 2 on writes both keys, so each response has exactly one correct revision. */
+/** Every revision from 2 on writes both keys, so the header of a response determines its events. */
 function checkStream(responses: readonly Message<"WatchResponse">[], starts: readonly number[]): number {
   const next: number[] = [];
   let notifications = 0;
@@ -65,10 +65,12 @@ function checkStream(responses: readonly Message<"WatchResponse">[], starts: rea
       expect(compact_revision).toBeGreaterThan(next[id] as number);
       delete next[id];
     } else if (events) {
-      expect(events.map(({ kv }) => `${kv?.key}${kv?.mod_revision}`)).toEqual([
-        `a${next[id]}`,
-        `b${next[id]}`,
-      ]);
+      const first = next[id] as number;
+      const revisions = Array.from({ length: Math.max(1, revision + 1 - first) }, (_, at) => first + at);
+      expect(events.map(({ kv }) => `${kv?.key}${kv?.mod_revision}`)).toEqual(
+        revisions.flatMap((each) => [`a${each}`, `b${each}`]),
+      );
+      expect(revisions.at(-1)).toBe(revision);
       next[id] = revision + 1;
     } else {
       notifications += 1;
