@@ -223,8 +223,8 @@ async function recordResult(
       if: [{ holds: lease }],
       then: [{ put: record, value, ...retention }, { delete: checkpoint }],
     });
-    if (!succeeded)
-      throw new StaleTermError(lease.name, lease.term, undefined, "the lease is not held in that term");
+    if (succeeded) return;
+    throw new StaleTermError(lease.name, lease.term, undefined, "the lease is not held in that term");
   };
   lease.check();
   let isReserved = false;
