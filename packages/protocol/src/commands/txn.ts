@@ -240,10 +240,15 @@ interface Written {
  * operations is compared by rank.
  */
 export function writesKeyTwice(transaction: Branches): boolean {
+  const ops = allOps(transaction);
+  // Most transactions have no range and name each key once, which needs no comparison of pairs.
+  const keys = new Set<ByteString>();
+  for (const op of ops) if ("key" in op) keys.add(op.key);
+  if (keys.size === ops.length) return false;
   const bounds: Bound[] = [];
   const boundOf = (key: ByteString): Bound => bounds[bounds.push({ key, rank: 0 }) - 1] as Bound;
   const writes = new Map<TransactionOp, Written>();
-  for (const op of allOps(transaction)) {
+  for (const op of ops) {
     const isPut = (op.kind === "put" && !op.sequential) || op.kind === "increment";
     if (isPut || op.kind === "delete") {
       writes.set(op, { isPut, from: boundOf(op.key), to: undefined });
@@ -258,9 +263,9 @@ export function writesKeyTwice(transaction: Branches): boolean {
     bound.rank = previous?.key === bound.key ? previous.rank : at;
   }
   let hasConflict = false;
-  const writesOf = (ops: readonly TransactionOp[]): Written[] => {
+  const writesOf = (branch: readonly TransactionOp[]): Written[] => {
     const earlier: Written[] = [];
-    for (const op of ops) {
+    for (const op of branch) {
       const own =
         op.kind === "transaction" ? [op.onSuccess, op.onFailure].flatMap(writesOf) : [writes.get(op)];
       const defined = own.filter((write) => write !== undefined);
@@ -269,7 +274,7 @@ export function writesKeyTwice(transaction: Branches): boolean {
     }
     return earlier;
   };
-  for (const ops of [transaction.onSuccess, transaction.onFailure]) writesOf(ops);
+  for (const branch of [transaction.onSuccess, transaction.onFailure]) writesOf(branch);
   return hasConflict;
 }
 
