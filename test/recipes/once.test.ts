@@ -1,6 +1,6 @@
 /** `once()` writes "started" behind its acquire, and releases its lease behind its result. */
 import type { Cluster, Lease } from "@quorate/client";
-import { type AssembledNode, raftStatusOf } from "@quorate/node/internal";
+import { raftStatusOf } from "@quorate/node/internal";
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { RequestHandler } from "../../packages/kv/src/server/handlers/dispatch.ts";
@@ -54,18 +54,13 @@ it("stores a short result although the store has filled up", () =>
     expect(await a.once("job", () => "", forEver)).toEqual({ result: longest, ran: false });
   }));
 
-it("records the work as done if its reservation has expired and the result does not fit", () =>
+it("keeps the space for the result while work outlasts its retention", () =>
   withClients(async (world, a) => {
-    const work = async () => {
-      await world.sleep(2_000);
-      await a.kv.put("filler", new Uint8Array(70_000));
-      const { bytes, leaseBytes } = (world.node("n1") as AssembledNode).host.store;
-      await a.setLimits({ quotaBytes: bytes + leaseBytes + 320 });
-      return longest;
-    };
+    const work = () => world.sleep(2_000).then(() => fillStore(a).then(() => longest));
     const once = () => a.once("job", work, { retentionMs: 1_000 });
-    await expect(once()).rejects.toMatchObject({ code: "QUOTA_EXCEEDED", outcome: "unknown" });
-    await expect(once()).rejects.toMatchObject({ code: "RESULT_LOST" });
+    expect([await once(), await once()]).toEqual([true, false].map((ran) => ({ result: longest, ran })));
+    await world.sleep(2_000);
+    expect(await a.kv.get(record)).toBeUndefined();
   }));
 
 it("returns the result of a holder that has replaced the record of a waiting call", () =>

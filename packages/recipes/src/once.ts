@@ -21,7 +21,7 @@ import { withStartLimit } from "./supervision/startLimit.ts";
 
 const prefix = "quorate/once/";
 /** The work may take longer than its result is kept, and the next attempt must still find its checkpoint. */
-const minCheckpointTtlMs = 7 * 86_400_000;
+const minUnfinishedTtlMs = 7 * 86_400_000;
 
 /**
  * The value stored under `prefix + key`. The "started" record is written before the work runs. If the store rejects the
@@ -35,6 +35,8 @@ interface Target {
   readonly key: string;
   readonly record: string;
   readonly retention: { readonly ttlMs?: number };
+  /** The retention of the "started" record. It must outlast the work, because it reserves space for the result. */
+  readonly unfinished: { readonly ttlMs?: number };
 }
 
 /** The quota cannot reject a result of up to this size, because it is shorter than the record that it replaces. */
@@ -59,12 +61,11 @@ export async function runOnce<Result extends OnceValue>(
   requireFunction(work, "The work");
   const retention = retentionOf(retentionMs);
   const record = prefix + key;
-  const target: Target = { key, record, retention };
+  const checkpointTtlMs = retention.ttlMs && Math.max(retention.ttlMs, minUnfinishedTtlMs);
+  const target: Target = { key, record, retention, unfinished: retentionOf(checkpointTtlMs ?? Infinity) };
   const before = await readResult<Result>(cluster, target, request);
   if (before !== undefined) return before;
   rejectNested(cluster, key);
-  const checkpointTtlMs = retention.ttlMs && Math.max(retention.ttlMs, minCheckpointTtlMs);
-  const startMs = cluster.clock.nowMs();
   using early = new EarlyStart(cluster, target);
   return await runDrained(
     cluster,
@@ -84,7 +85,7 @@ export async function runOnce<Result extends OnceValue>(
         throw error;
       }
       try {
-        const stored = await recordResult(cluster, target, held, startMs, result as Json);
+        const stored = await recordResult(cluster, target, held, result as Json);
         return { result: stored as Result, ran: true };
       } catch (error) {
         throw afterEffect(error, `The work ${JSON.stringify(key)} has run, but its result was not stored.`);
@@ -132,9 +133,9 @@ class EarlyStart implements Disposable {
   send(): void {
     if (this.#writing !== undefined) return;
     const { kv, logger } = this.#ports;
-    const { record, retention } = this.#target;
+    const { record, unfinished } = this.#target;
     this.#clusterId = kv.clusterId();
-    this.#writing = kv.put(record, startedRecord, { ifAbsent: true, ...retention }).then(
+    this.#writing = kv.put(record, startedRecord, { ifAbsent: true, ...unfinished }).then(
       ({ revision }) => {
         this.#revision = revision;
       },
@@ -173,12 +174,12 @@ function startFenced<Result>(
   held: Lease,
   request: RequestOptions,
 ): Promise<OnceResult<Result> | undefined> {
-  const { record, retention } = target;
+  const { record, unfinished } = target;
   return withStartLimit(cluster.clock, held, request, async (signal) => {
     const read = () => readResult<Result>(cluster, target, { ...request, signal });
     const found = await (request.timeoutMs === undefined ? retryWhileHeld(held, read) : read());
     if (found === undefined) {
-      await cluster.kv.put(record, startedRecord, { ...request, ...retention, signal, fence: held });
+      await cluster.kv.put(record, startedRecord, { ...request, ...unfinished, signal, fence: held });
     }
     return found;
   });
@@ -212,7 +213,6 @@ async function recordResult(
   cluster: RecipePorts,
   { record, retention }: Target,
   lease: Lease,
-  startMs: number,
   result: Json,
 ): Promise<Json> {
   // Delete the checkpoint. If the work runs again after the retention period, it must start from the beginning.
@@ -232,9 +232,7 @@ async function recordResult(
     // The store would name the record in its error, and would advise bytes.
     const text = result === undefined ? "" : losslessJson(result, resultRules);
     const copy = result === undefined ? result : JSON.parse(text);
-    // The reservation expires with the "started" record, which was written after `startMs`.
-    const mayExpire = cluster.clock.nowMs() - startMs >= (retention.ttlMs ?? Infinity) / 2;
-    isReserved = !mayExpire && Buffer.byteLength(text) <= reservedBytes;
+    isReserved = Buffer.byteLength(text) <= reservedBytes;
     // The lease must outlast a write that the quota may reject, because the "done" record needs its fence.
     const store = () => write({ result: copy });
     await (isReserved ? cluster.lease.releaseBehind(lease, store) : store());

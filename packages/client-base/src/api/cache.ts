@@ -57,10 +57,10 @@ export interface KeyValueCache<T = unknown> extends Iterable<[string, T]>, Async
   onChange(listener: (changes: readonly CacheChange<T>[]) => unknown): () => void;
   /**
    * Resolves when the cache has every write that was acknowledged before the call, to any client. This takes up to two
-   * reads of the whole prefix on the node. Rejects with `TIMED_OUT` if the timeout elapses first.
+   * small reads. Rejects with `TIMED_OUT` if the timeout elapses first.
    */
   waitFor(options?: RequestOptions): Promise<void>;
-  /** Resolves when the cache has reached a revision, such as that of your own `put`. This sends no request. */
+  /** Resolves when the cache has reached a revision, such as that of a `put` below its prefix. This sends no request. */
   waitFor(revision: number, options?: RequestOptions): Promise<void>;
   /** Resolves when the cache or its client is closed. Rejects if the cache fails. The rejection need not be handled. */
   readonly closed: Promise<void>;
