@@ -85,7 +85,8 @@ class Guard {
       stdio: ["ignore", "ignore", "ignore", "ipc", 0, 1, 2],
       // The watchdog gets its own POSIX session, so it does not receive signals sent to its parent's process group.
       detached: true,
-      env: { ...process.env, NODE_OPTIONS: "" },
+      // Node.js 20 parses all CA certificates at startup if extra ones are set. The command gets its own environment.
+      env: { ...process.env, NODE_OPTIONS: "", NODE_EXTRA_CA_CERTS: undefined },
     });
     watchdog.on("message", (event: WatchdogEvent) => this.#receive(watchdog, event));
     // Send SIGCONT regularly, in case something stops the watchdog with SIGSTOP. A stopped watchdog cannot report that
