@@ -60,7 +60,7 @@ export interface KeyValueCache<T = unknown> extends Iterable<[string, T]>, Async
    * small reads. Rejects with `TIMED_OUT` if the timeout elapses first.
    */
   waitFor(options?: RequestOptions): Promise<void>;
-  /** Resolves when the cache has reached a revision, such as that of a `put` below its prefix. This sends no request. */
+  /** Resolves when the cache has reached a revision, such as that of a `put` below its prefix. Sends no request. */
   waitFor(revision: number, options?: RequestOptions): Promise<void>;
   /** Resolves when the cache or its client is closed. Rejects if the cache fails. The rejection need not be handled. */
   readonly closed: Promise<void>;
