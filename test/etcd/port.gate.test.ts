@@ -35,6 +35,8 @@ async function start(options: Partial<JoinOptions> = {}, limits: Partial<ServerL
   const client = new RawClient(node.node.etcdUrl as string);
   onTestFinished(() => node.close().then(() => client[Symbol.dispose]()));
   await node.roles.add("app", { write: ["app/"] });
+  // Until the node has published its URL, it makes reads that a test would mistake for its own.
+  await eventually(() => expect(node.host.store.etcdUrls.size).toBe(1));
   return { node, client, url: client.url };
 }
 
@@ -455,7 +457,6 @@ describe("the account of a user", () => {
       const released = new AbortController();
       using reads = delayReads(node, once(released.signal, "abort"));
       const reply = client.call("Txn", { success: Array(128).fill({ request_txn: {} }) }, protocol);
-      // The node's own reads call the spy too.
       await eventually(() => expect(held.etcdBytes).toBeGreaterThan(128 * 300));
       await eventually(() => expect(reads).toHaveBeenCalled());
       reads.mockRestore();
