@@ -1,14 +1,13 @@
 import type { AbortScope } from "./cancellation.ts";
-import { InFlightMap } from "./inFlightMap.ts";
+import { InFlightList } from "./inFlightMap.ts";
 import type { Cancel } from "./ports.ts";
 import { Wakeup } from "./waiting.ts";
 
 /** Tracks running tasks, so that their owner can cancel them or wait for them. */
 export class TaskSet {
   readonly #hold: (() => Cancel) | undefined;
-  readonly #tasks: InFlightMap<number, { readonly scope: AbortScope | undefined }> = new InFlightMap();
+  readonly #tasks: InFlightList<{ readonly scope: AbortScope | undefined }> = new InFlightList();
   readonly #idle: Wakeup = new Wakeup();
-  #nextId = 0;
   #release: Cancel | undefined;
 
   /** `hold` is called when the first task starts. It returns a function, which is called when the last task ends. */
@@ -25,13 +24,12 @@ export class TaskSet {
     scope: Scope,
     body: (scope: Scope) => Promise<T>,
   ): Promise<T> {
-    const id = this.#nextId++;
-    this.#tasks.set(id, { scope });
+    const remove = this.#tasks.add({ scope });
     this.#release ??= this.#hold?.();
     try {
       return await body(scope);
     } finally {
-      this.#tasks.delete(id);
+      remove();
       scope?.[Symbol.dispose]();
       if (this.#tasks.size === 0) {
         this.#release?.();
@@ -43,7 +41,7 @@ export class TaskSet {
 
   /** Ends the scopes of the running tasks. Later tasks are not affected. */
   cancel(reason: string): void {
-    for (const { scope } of [...this.#tasks.values()]) scope?.end({ kind: "closed", reason });
+    for (const { scope } of [...this.#tasks]) scope?.end({ kind: "closed", reason });
   }
 
   /** Resolves when no task is running. Never rejects. */

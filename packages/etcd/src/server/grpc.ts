@@ -190,27 +190,24 @@ class GrpcChannel implements Channel {
   }
 
   write(message: Buffer, written: () => void): void {
-    write(this.#stream, message, written);
+    const stream = this.#stream;
+    if (stream.closed || stream.destroyed) return;
+    if (!stream.headersSent) stream.respond(responseHeaders, { waitForTrailers: true, endStream: false });
+    // Node.js allocates memory for each part that it passes to the socket, which takes longer than a small copy.
+    const copied = message.length < stepBytes ? message.length : 0;
+    const start = Buffer.allocUnsafe(prefixBytes + copied);
+    start.writeUInt32BE(message.length, start.writeUInt8(0));
+    message.copy(start, prefixBytes);
+    if (copied === message.length) return void stream.write(start, written);
+    stream.cork();
+    stream.write(start);
+    stream.write(message, written);
+    stream.uncork();
   }
 
   end(error: EtcdError | undefined): void {
     finish(this.#stream, error);
   }
-}
-
-function write(stream: ServerHttp2Stream, message: Buffer, written: () => void): void {
-  if (stream.closed || stream.destroyed) return;
-  if (!stream.headersSent) stream.respond(responseHeaders, { waitForTrailers: true, endStream: false });
-  // Node.js allocates memory for each part that it passes to the socket, which takes longer than a small copy.
-  const copied = message.length < stepBytes ? message.length : 0;
-  const start = Buffer.allocUnsafe(prefixBytes + copied);
-  start.writeUInt32BE(message.length, start.writeUInt8(0));
-  message.copy(start, prefixBytes);
-  if (copied === message.length) return void stream.write(start, written);
-  stream.cork();
-  stream.write(start);
-  stream.write(message, written);
-  stream.uncork();
 }
 
 /** Sends the status, and then closes the stream even if the client has not closed its side. */
