@@ -187,6 +187,8 @@ catalogs:
 overrides:
   light-my-request: 6.6.0
 
+pnpmfileChecksum: sha256-9K6/5nWZDUVkjhFztLqZAgfyB7z3Cv07v+84f+Uu2oM=
+
 importers:
 
   .:
@@ -234,7 +236,7 @@ importers:
         specifier: 'catalog:'
         version: 0.3.25
       quorate:
-        specifier: workspace:*
+        specifier: workspace:./packages/quorate
         version: link:packages/quorate
       rolldown:
         specifier: 'catalog:'
@@ -303,7 +305,7 @@ importers:
         specifier: 'catalog:'
         version: 8.23.1
       quorate:
-        specifier: workspace:*
+        specifier: workspace:../packages/quorate
         version: link:../packages/quorate
       redis-semaphore:
         specifier: 'catalog:'
@@ -331,7 +333,7 @@ importers:
         specifier: 'catalog:'
         version: 0.18.15
       quorate:
-        specifier: workspace:*
+        specifier: workspace:../packages/quorate
         version: link:../packages/quorate
       ws:
         specifier: 'catalog:'
@@ -468,7 +470,7 @@ importers:
         specifier: 'catalog:'
         version: 11.2.14(@nestjs/common@11.2.14(reflect-metadata@0.2.2)(rxjs@7.8.2)(supports-color@7.2.0))(reflect-metadata@0.2.2)(rxjs@7.8.2)
       quorate:
-        specifier: workspace:*
+        specifier: workspace:../quorate
         version: link:../quorate
 
   packages/node:
@@ -814,7 +816,7 @@ importers:
         specifier: 'catalog:'
         version: 7.6.6
       quorate:
-        specifier: workspace:*
+        specifier: workspace:../packages/quorate
         version: link:../packages/quorate
       rxjs:
         specifier: 'catalog:'

@@ -2,67 +2,15 @@
 import { execSync } from "node:child_process";
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { dirname, posix, resolve } from "node:path";
-import {
-  bundlePackage,
-  distributed,
-  entryPoints,
-  internalSpecifier,
-  isInQuorate,
-  manifestOf,
-  root,
-  typesPath,
-  workspaceFile,
-} from "./bundlePackage.js";
+import { posix, resolve } from "node:path";
+import { bundlePackage, distributed, manifestOf, root } from "./bundlePackage.js";
+import { copyDeclarations } from "./declarations.js";
 
 /** The folders that a package reads at run time, and their paths in that package. */
 const assets = {
   quorate: { "node/dist/ui": "dist/ui" },
   sim: { "sim-cluster/dist/viewer/browser": "dist/viewer/browser", "sim/lua": "lua" },
 };
-
-/** The bundled libraries that Quorate's declarations mention: the package that uses each, and its declarations. */
-const libraryTypes = {
-  valibot: ["base", { "index.d.ts": "dist/index.d.cts" }],
-  "sorted-btree": ["kv", { "index.d.ts": "b+tree.d.ts", "interfaces.d.ts": "interfaces.d.ts" }],
-};
-
-/** Copies the declarations that the entry points reach, and redirects their imports of private packages. */
-function copyDeclarations(folder, target) {
-  const files = new Set(entryPoints(folder).map(({ file }) => file));
-  for (const file of files) {
-    const redirect = (specifier) => {
-      const isRelative = specifier.startsWith(".");
-      if (specifier in libraryTypes) {
-        const [user, copies] = libraryTypes[specifier];
-        for (const [to, from] of Object.entries(copies)) {
-          cpSync(
-            `${root}packages/${user}/node_modules/${specifier}/${from}`,
-            `${target}/types/${specifier}/${to}`,
-          );
-        }
-        return posix.relative(posix.dirname(typesPath(file)), `types/${specifier}/index.js`);
-      }
-      if (folder !== "quorate" && isInQuorate(specifier)) return internalSpecifier(specifier);
-      const imported = isRelative
-        ? posix.join(posix.dirname(file), specifier).replace(/\.ts$/, ".js")
-        : workspaceFile(specifier);
-      files.add(imported);
-      const path = posix.relative(posix.dirname(typesPath(file)), typesPath(imported));
-      return `${path.startsWith(".") ? "" : "./"}${path.replace(/\.d\.ts$/, ".js")}`;
-    };
-    const text = readFileSync(file.replace(/\.js$/, ".d.ts"), "utf8")
-      .replace(/^\/\/# sourceMappingURL=.*/m, "")
-      .replace(
-        /(?<=^(?:import|export)\b.* from "|\bimport\(")(\.|@quorate\/|valibot|sorted-btree)[^"]*/gm,
-        redirect,
-      );
-    const path = resolve(target, typesPath(file));
-    mkdirSync(dirname(path), { recursive: true });
-    // The application's `lib` and `types` settings need not list what these declarations use.
-    writeFileSync(path, `/// <reference lib="esnext.disposable" />\n/// <reference types="node" />\n${text}`);
-  }
-}
 
 /**
  * Returns a Markdown file of the repository with other targets for its relative links and images. If

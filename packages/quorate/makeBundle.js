@@ -1,10 +1,11 @@
 /**
  * Bundles the dashboard for the browser, and then builds the `quorate` package in `dist/package`. In a checkout, the
- * CLI and `require("quorate")` use that package.
+ * CLI and `require("quorate")` use that package, and an install from Git consists of it.
  */
 import { cpSync, mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { bundlePackage, notices } from "../../scripts/bundlePackage.js";
+import { copyDeclarations, linkDeclarations } from "../../scripts/declarations.js";
 import { bundleIsCurrent } from "./bin/bundle.js";
 
 const here = (path) => fileURLToPath(new URL(path, import.meta.url));
@@ -37,5 +38,9 @@ async function bundleDashboard() {
 }
 
 await bundleDashboard();
-if (!bundleIsCurrent()) await bundlePackage("quorate", here("dist/package"));
+if (!bundleIsCurrent()) {
+  await bundlePackage("quorate", here("dist/package"));
+  copyDeclarations("quorate", here("dist/package"));
+  linkDeclarations(here("dist/package"));
+}
 cpSync(here(dashboard), here("dist/package/dist/ui"), { recursive: true });
