@@ -6,5 +6,10 @@ export const hooks = {
   readPackage: (manifest) =>
     manifest.toolDependencies === undefined
       ? manifest
-      : { ...manifest, dependencies: {}, optionalDependencies: {}, devDependencies: manifest.toolDependencies },
+      : {
+          ...manifest,
+          dependencies: {},
+          optionalDependencies: {},
+          devDependencies: manifest.toolDependencies,
+        },
 };

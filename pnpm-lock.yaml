@@ -187,7 +187,7 @@ catalogs:
 overrides:
   light-my-request: 6.6.0
 
-pnpmfileChecksum: sha256-9K6/5nWZDUVkjhFztLqZAgfyB7z3Cv07v+84f+Uu2oM=
+pnpmfileChecksum: sha256-LJLH2HId2m/x8NIv1mo2r4ppffSvwT0T/0BRYsDuDoM=
 
 importers:
 

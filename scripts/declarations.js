@@ -1,7 +1,14 @@
 /** Writes the types of a distributed package. */
 import { cpSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, posix, resolve } from "node:path";
-import { entryPoints, internalSpecifier, isInQuorate, root, typesPath, workspaceFile } from "./bundlePackage.js";
+import {
+  entryPoints,
+  internalSpecifier,
+  isInQuorate,
+  root,
+  typesPath,
+  workspaceFile,
+} from "./bundlePackage.js";
 
 /** The bundled libraries that Quorate's declarations mention: the package that uses each, and its declarations. */
 const libraryTypes = {
@@ -46,7 +53,7 @@ export function copyDeclarations(folder, target) {
   }
 }
 
-/** Adds a declaration beside each entry point of `quorate`, where TypeScript finds it for the root's short `exports`. */
+/** Adds a declaration beside each entry point of `quorate`, because the root's `exports` name no types. */
 export function linkDeclarations(target) {
   for (const { name, file } of entryPoints("quorate")) {
     const types = posix.relative(posix.dirname(`dist/${name}`), typesPath(file)).replace(/\.d\.ts$/, ".js");

@@ -21,7 +21,8 @@ function replace(paths, pattern, text) {
 }
 
 /** Makes the instructions install from the registry. The files in `deploy` keep using a tarball of the checkout. */
-function replaceTarballs() {
+function installFromRegistry() {
+  replace(["*.md"], "git+file:///path/to/quorate", "quorate");
   replace(["*.md"], /^<!-- unpublished:start -->$.*?^<!-- unpublished:end -->\n+/gms, "");
   replace(["*.md"], /(?<= )\.\/quorate(?:-([a-z]+))?-\d[\w.-]*\.tgz/g, (_, name) =>
     name ? `@quorate/${name}` : "quorate",
@@ -35,6 +36,7 @@ function replaceVersion(version) {
   const old = packages[0].manifest.version.replaceAll(".", "\\.");
   replace(pages, new RegExp(`(?<=\\bquorate(-\\w+)?[-:])${old}\\b`, "g"), version);
   replace(pages, /(?<=\b(It|Quorate) is at version )\d+\.\d+/g, version.split(".", 2).join("."));
+  replace(["package.json"], /(?<=^ {2}"version": ")[^"]*/m, version);
   replace(["deploy/helm/quorate/Chart.yaml"], /(?<=^(version|appVersion): ).*/gm, version);
   replace(["packages/base/src/release.ts"], /(?<=release: string = ")[^"]*/, version);
 }
@@ -49,7 +51,7 @@ function prepare(version, url) {
   if (!unreleased.test(changelog)) throw new Error("CHANGELOG.md has no unreleased section.");
   const date = new Date().toISOString().slice(0, 10);
   writeFileSync("CHANGELOG.md", changelog.replace(unreleased, `## ${version}, ${date}`));
-  replaceTarballs();
+  installFromRegistry();
   replaceVersion(version);
   for (const { directory, manifest } of packages) {
     manifest.version = version;

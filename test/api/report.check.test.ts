@@ -139,7 +139,8 @@ it("has no internal member in any declaration", () => {
   const declarations = readdirSync(join(root, "packages")).flatMap((name) => {
     const dist = join(root, "packages", name, "dist");
     const all = readdirSync(dist, { recursive: true, encoding: "utf8" });
-    return all.filter((file) => file.endsWith(".d.ts")).map((file) => join(dist, file));
+    // The bundle has copies of these, and the declarations of libraries.
+    return all.filter((file) => /^(?!package\/).*\.d\.ts$/.test(file)).map((file) => join(dist, file));
   });
   expect(declarations.length).toBeGreaterThan(500);
   expect(declarations.filter((file) => readFileSync(file, "utf8").includes("@internal"))).toEqual([]);
