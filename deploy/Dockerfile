@@ -6,7 +6,7 @@ COPY tarballs/quorate-0.2.0.tgz tarballs/
 RUN npm install --global --prefix /usr/local --ignore-scripts ./tarballs/quorate-0.2.0.tgz \
   && npm cache clean --force \
   && install --directory --owner 1000 --group 1000 --mode 700 /var/lib/quorate
-# "Performance" in docs/reference/nodes.md explains the garbage collector and allocator settings.
+# Collecting on the main thread shortens pauses. For the allocator, see "Memory and disk" in docs/guide/production.md.
 ENV QUORATE_DATA_DIR=/var/lib/quorate \
   NODE_OPTIONS="--max-semi-space-size=4 --v8-pool-size=1" \
   MALLOC_ARENA_MAX=1 \

@@ -1,4 +1,4 @@
-/** The command `pnpm bench`. See docs/performance.md. */
+/** The command `pnpm bench`. See docs/internals/benchmarks.md. */
 import { once } from "node:events";
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { availableParallelism, cpus } from "node:os";

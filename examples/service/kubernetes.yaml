@@ -1,4 +1,4 @@
-# Three replicas of the service, each with an embedded node. See docs/guide/service-on-kubernetes.md.
+# Three replicas of the service, each with an embedded node. See docs/guide/deploying.md.
 apiVersion: v1
 kind: Service
 metadata:

@@ -53,8 +53,7 @@ export default defineConfig({
   themeConfig: {
     logo: "/logo.svg",
     nav: [
-      { text: "Guides", link: "/guide/", activeMatch: "^/guide/(?!testing/)" },
-      { text: "Testing", link: "/guide/testing/testing-your-service", activeMatch: "^/guide/testing/" },
+      { text: "Guides", link: "/guide/", activeMatch: "^/guide/" },
       { text: "API", link: "/api/", activeMatch: "^/api/" },
       { text: "Command line", link: "/reference/command" },
       { text: "Examples", link: "/examples/" },

@@ -21,7 +21,7 @@ describe("the command's reference page", () => {
 
   it("documents exactly the options that exist", () => {
     const documented = new Set([...page.matchAll(/--([a-z][a-z-]+)/g)].map(([, name]) => name));
-    const known = new Set([...Object.keys({ ...optionTable, ...nodeFlags }), "help", "version", "yes"]);
+    const known = new Set([...Object.keys({ ...optionTable, ...nodeFlags }), "help", "version"]);
     expect([...documented].filter((name) => !known.has(name ?? ""))).toEqual([]);
     expect([...known].filter((name) => !documented.has(name))).toEqual([]);
   });

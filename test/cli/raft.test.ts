@@ -1,4 +1,4 @@
-/** The examples in docs/guide/machines/raft.md and docs/reference/raft.md cover snapshots, restarts and the core. */
+/** The examples in docs/guide/raft.md and packages/raft/README.md cover restarts and the core. */
 
 import { websocketNetwork } from "@quorate/transport";
 import { freePortBlock } from "quorate/internal/freePorts";

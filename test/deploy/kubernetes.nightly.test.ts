@@ -29,7 +29,8 @@ async function installWithBackups(): Promise<void> {
   await runbook("Set up backups", [0]);
 }
 
-const guide = (at: number) => host.run(blockOf("docs/guide/service-on-kubernetes.md", "Deploy", at));
+const guide = (at: number) =>
+  host.run(blockOf("docs/guide/deploying.md", "An embedded service on Kubernetes", at));
 const rollout = (name = "quorate") => host.run(`kubectl rollout status statefulset/${name} --timeout 3m`);
 const quorate = (line: string) => host.run(`kubectl exec quorate-0 -- quorate ${line}`);
 

@@ -43,9 +43,9 @@ await cluster.election("steps").lead(async (lease) => {
 `;
 
 function writeProject(directory: string): void {
-  const guide = "docs/guide/services.md";
+  const guide = "docs/guide/embedding.md";
   const blocks = codeBlocksOf(guide, readFileSync(`${root}/${guide}`, "utf8"));
-  const shutdown = blocks.find(({ text }) => text.includes("SIGINT"))!;
+  const shutdown = blocks.find(({ text }) => text.includes("process.exit()"))!;
   writeFileSync(`${directory}/service.js`, shutdown.text + jobs);
   writeFileSync(`${directory}/package.json`, '{ "type": "module" }');
   writeFileSync(`${directory}/events`, "");

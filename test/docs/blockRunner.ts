@@ -44,7 +44,8 @@ export class BlockRunner implements AsyncDisposable {
 
   async #runScript({ text }: CodeBlock): Promise<string> {
     const endpoints = [0, 1, 2].map((i) => `ws://127.0.0.1:${this.#basePort + i}`).join(",");
-    const env = { ...process.env, QUORATE_ENDPOINTS: endpoints };
+    const PATH = `${this.#checkout}/node_modules/.bin:${process.env.PATH}`;
+    const env = { ...process.env, PATH, QUORATE_ENDPOINTS: endpoints };
     const args = ["-euo", "pipefail", "-c", await this.#onOwnPorts(text)];
     return (await run("bash", args, { cwd: this.#checkout, env, timeout: 60_000 })).stdout;
   }

@@ -81,18 +81,19 @@ describe("the documentation", () => {
   });
 
   it("lists every excuse of the liveness checks", () => {
-    const text = readFileSync(join(root, "docs/reference/simulation.md"), "utf8");
+    const text = readFileSync(join(root, "docs/internals/simulator.md"), "utf8");
     const table = /^\| Excuse .*?\n\n/ms.exec(text)?.[0] ?? "";
     expect(table.match(/(?<=^\| `)[^`]+/gm)).toEqual(Object.keys(excuses));
   });
 
   it("lists the actual protocol limits", () => {
     const text = readFileSync(join(root, "docs/reference/limits.md"), "utf8");
-    const rows = [...text.matchAll(/^\|[^|]+\| (\d+) \| `(\w+)` \|$/gm)];
-    expect(rows.length).toBeGreaterThan(5);
+    const rows = [...text.matchAll(/<!-- (\w+) --> \| ([\d,.]+)(?: (\w+))? \|$/gm)];
+    expect(rows.length).toBeGreaterThan(20);
     const constants: Readonly<Record<string, unknown>> = protocol;
-    for (const [, number, name] of rows) {
-      expect([name, constants[name as string]]).toEqual([name, Number(number)]);
+    for (const [, name, number, unit = ""] of rows) {
+      const value = Number(number!.replaceAll(",", "")) * 1_024 ** ["", "KiB", "MiB"].indexOf(unit);
+      expect(constants[name!], name).toBe(value);
     }
   });
 });

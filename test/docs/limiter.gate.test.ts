@@ -12,7 +12,7 @@ import { allCodeBlocks } from "./codeBlocks.ts";
 type Middleware = (request: IncomingMessage, response: ServerResponse, next: () => void) => unknown;
 
 const source = allCodeBlocks()
-  .filter(({ place }) => place.includes("semaphore.md"))
+  .filter(({ place }) => place.includes("recipes.md"))
   .flatMap(({ text }) => /^function limit\(.*?^}$/ms.exec(text) ?? []);
 const limit: (slots: Semaphore) => Middleware = new Function(
   "addAbortListener",

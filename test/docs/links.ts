@@ -31,9 +31,12 @@ function linksOfPage({ path, text }: RepoFile): Link[] {
   }));
 }
 
-/** Other files name a page by its path from the root. A quoted heading can come before it, or an anchor after it. */
+/**
+ * Other files name a page by its path from the root. A quoted heading can come before it, or an anchor after it. A path
+ * with a line number is a place in a past release.
+ */
 function linksOfSource({ path, text }: RepoFile): Link[] {
-  const links = text.matchAll(/(?:"([^"\n]+)" in )?\b((?:docs|deploy)\/[\w/-]+\.md)(?:#([\w-]+))?/g);
+  const links = text.matchAll(/(?:"([^"\n]+)" in )?\b((?:docs|deploy)\/[\w/-]+\.md)(?!:\d)(?:#([\w-]+))?/g);
   return [...links].map(([, heading, target, anchor]) => ({
     place: path,
     target: target as string,

@@ -38,20 +38,13 @@ const described = new Map([
 
 /** The guides that say more about an option. */
 const guides: Readonly<Record<string, string>> = {
-  bootstrap: "[After the first start](../guide/operating/deploying.md#after-the-first-start)",
-  autopilot: "[Autopilot options](autopilot.md#options)",
-  env: "[Environment variables](#environment-variables)",
-  isolation: "[Isolate the node](../guide/isolation.md)",
-  secret: "[Securing a cluster](../guide/operating/security.md)",
-  tls: "[Securing a cluster](../guide/operating/security.md)",
-  insecure: "[Securing a cluster](../guide/operating/security.md)",
-  ui: "[Dashboard](../guide/operating/dashboard.md)",
-  minRevision:
-    "[Starting again without a backup](../guide/operating/backups.md#starting-again-without-a-backup)",
-  smallRevisions:
-    "[Starting again without a backup](../guide/operating/backups.md#starting-again-without-a-backup)",
-  diskStallMs: "[Readiness](nodes.md#readiness)",
-  machines: "[State machines](../guide/machines/state-machines.md)",
+  bootstrap: "[the checklist](../guide/production.md)",
+  autopilot: "[Autopilot](options.md#autopilot)",
+  isolation: "[Isolate the node](../guide/embedding.md#isolate-the-node)",
+  secret: "[Security](../guide/security.md)",
+  tls: "[Security](../guide/security.md)",
+  minRevision: "[After a restore](../guide/backups.md#after-a-restore)",
+  machines: "[State machines](../guide/state-machines.md)",
 };
 
 const row = (...cells: readonly string[]): string => `| ${cells.join(" | ")} |`.replaceAll("  ", " ");

@@ -1,4 +1,4 @@
-/** Follows docs/guide/machines/raft-new-commands.md with the guide's own machine, on three real nodes. */
+/** Follows "Deploy a new command" in docs/guide/raft.md with the guide's own machine, on three real nodes. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
@@ -16,7 +16,7 @@ interface Replica {
   readonly machine: StateMachine<number> & { read(): number; encode(command: object): Uint8Array };
 }
 
-const guide = "docs/guide/machines/raft-new-commands.md";
+const guide = "docs/guide/raft.md";
 const blocks = codeBlocksOf(guide, readFileSync(join(root, guide), "utf8"));
 const ids = ["a", "b", "c"];
 const stoppedIn = (method: string) => ({

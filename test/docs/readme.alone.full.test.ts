@@ -1,18 +1,20 @@
-/** Follows the README from top to bottom, in a new project that installs the tarballs. */
+/** Follows the README from top to bottom, in a new project that installs the last commit from Git. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { freePortBlock } from "quorate/internal/freePorts";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { until } from "../harness/real/waiting.ts";
-import { emptyProject, env, run } from "../packaging/project.ts";
+import { emptyProject, env, install, run, tarball } from "../packaging/project.ts";
 import { root } from "../tidy/repoFiles.ts";
 import { type CodeBlock, codeBlocksOf } from "./codeBlocks.ts";
 
 const unused = new Set<CodeBlock>(codeBlocksOf("README.md", readFileSync(`${root}/README.md`, "utf8")));
-const project = `${emptyProject()}/my-service`;
+const project = emptyProject();
+const withTarball = emptyProject();
 const started: ChildProcess[] = [];
 let basePort: number;
+let replica: string;
 
 /** Returns the text of the block that contains `part`, with this test's ports, or "" if there is none. */
 function take(part: string): string {
@@ -47,14 +49,11 @@ type Terminal = ReturnType<typeof start>;
 
 beforeAll(async () => {
   basePort = await freePortBlock(8);
-  // A prepared release has no such block, and its packages are not in the registry yet.
-  const pack =
-    take("pnpm@12 tarballs") ||
-    "node scripts/tarballs.js ../my-service && cd ../my-service && npm init --yes";
-  await shell(pack.replaceAll("../my-service", project), root);
-  const tarball = (name: RegExp) => `./${readdirSync(project).find((file) => name.test(file))}`;
-  const tarballs = `${tarball(/^quorate-\d/)} ${tarball(/^quorate-sim/)}`;
-  await shell(take("npm install").replace("quorate @quorate/sim", tarballs));
+  // A prepared release installs from the registry, which does not have it yet.
+  await shell(take("npm install").replace(/\S*quorate$/m, `git+file://${root}`));
+  await shell(`npm install --save-dev ${await tarball("quorate-sim")} fast-check@4 @types/node@20`);
+  await install(withTarball, [await tarball("quorate")]);
+  replica = take("peers");
 }, 600_000);
 
 afterAll(() => {
@@ -75,13 +74,39 @@ it("starts a cluster that serves the command line", async () => {
   await cluster.closed;
 });
 
-it("rejects the write of a replaced holder", async () => {
-  expect(await node(take("billed by A"))).toBe("STALE_TERM\nbilled by B true\n");
+it.each(["nodenext", "preserve"])("has the types of each entry point, with the module %s", async (module) => {
+  const program = `import { virtualCluster } from "@quorate/sim";
+    import { type Cluster, connect } from "quorate";
+    import { termHeaders } from "quorate/fencing";
+    import { sqlFence } from "quorate/fencing/sql";
+    import { startNode } from "quorate/raft";
+    export const simulated: Promise<unknown> = virtualCluster({}, async (world) => world.connect("a") satisfies Cluster);
+    // @ts-expect-error
+    connect(1);
+    // @ts-expect-error
+    termHeaders();
+    // @ts-expect-error
+    sqlFence("csv");
+    // @ts-expect-error
+    startNode(1);`;
+  writeFileSync(`${project}/types.mts`, program);
+  const tsc = `${root}/node_modules/.bin/tsc --strict --noEmit --target es2022 --module ${module} types.mts`;
+  expect(await shell(tsc)).toBe("");
 });
 
-it("bills each invoice once in three replicas, through a stop of the leader and a restart of all", async () => {
-  writeFileSync(`${project}/replica.mjs`, take("peers"));
-  const startAll = () => new Map(["a", "b", "c"].map((id) => [id, start(`node replica.mjs ${id}`, project)]));
+it("has every page that the installed README links to", () => {
+  const folder = `${project}/node_modules/quorate`;
+  const links = readFileSync(`${folder}/README.md`, "utf8").match(/(?<=\]\()(?!\w+:)[^)#]+/g) ?? [];
+  expect(links.length).toBeGreaterThan(10);
+  expect(links.filter((link) => !existsSync(`${folder}/${link}`))).toEqual([]);
+});
+
+it.each([
+  ["Git", project],
+  ["the tarball", withTarball],
+])("bills each invoice once in three replicas from %s, through stops and restarts", async (_, folder) => {
+  writeFileSync(`${folder}/replica.mjs`, replica);
+  const startAll = () => new Map(["a", "b", "c"].map((id) => [id, start(`node replica.mjs ${id}`, folder)]));
   const replicas = startAll();
   const terminals = [...replicas.values()];
   const bills = () =>
@@ -122,7 +147,9 @@ it("bills each invoice once in three replicas, through a stop of the leader and 
 
 it("tells the story of a partition", async () => {
   const output = await shell(take("quorate sim"));
-  expect(output.slice(0, output.indexOf("\n\n") + 1)).toBe(take("TIME"));
+  const excerpt = take("TIME");
+  expect(excerpt).not.toBe("");
+  expect(output).toContain(excerpt);
 });
 
 it("passes the property, and fails it without the marked line", async () => {

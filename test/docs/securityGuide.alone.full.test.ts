@@ -1,4 +1,4 @@
-/** Runs the commands of the security guides. Each host has its own network namespace and its own files. */
+/** Runs the commands of the security guide. Each host has its own network namespace and its own files. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, mkdtempSync, readFileSync, renameSync, rmSync } from "node:fs";
@@ -10,11 +10,8 @@ import { missingRequirement } from "../harness/real/requirements.ts";
 import { until, within } from "../harness/real/waiting.ts";
 
 const root = join(import.meta.dirname, "../..");
-const guide = ["security.md", "rotating-credentials.md"]
-  .map((page) => readFileSync(join(root, "docs/guide/operating", page), "utf8"))
-  .join("")
-  .replaceAll("10.0.0.", "10.77.0.");
-const [create = [], start = [], shell = [], addUser = [], _renew, rotateCa = [], rotateToken = []] = [
+const guide = readFileSync(join(root, "docs/guide/security.md"), "utf8").replaceAll("10.0.0.", "10.77.0.");
+const [create = [], [start = ""] = [], shell = [], addUser = [], rotateCa = [], rotateToken = []] = [
   ...guide.matchAll(/```sh\n(.*?)\n```/gs),
 ].map(([, block = ""]) => block.replaceAll("\\\n", "").split("\n"));
 const ids = ["a", "b", "c"];
@@ -81,11 +78,12 @@ it("five commands start a cluster with mutual TLS, whose credentials rotate unde
   if (missing !== undefined) skip(missing);
   const hosts = new Hosts();
   onTestFinished(() => hosts.close());
-  expect(create.length + start.length).toBe(5);
+  expect(create.length + ids.length).toBe(5);
   await hosts.operate(...create);
   const nodes = ids.map((id, at) => {
     hosts.distribute(id);
-    return hosts.spawn(id, `exec ${start[at]}`);
+    const own = start.replace("a --listen wss://10.77.0.1", `${id} --listen wss://10.77.0.${at + 1}`);
+    return hosts.spawn(id, `exec ${own.replaceAll("node-a", `node-${id}`)}`);
   });
   await hosts.operate("quorate health --timeout 30s", ...addUser);
   await hosts.operate(

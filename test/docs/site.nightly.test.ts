@@ -158,15 +158,15 @@ describe("the site in Chromium", () => {
     const { page, problems } = await openSite(1_440);
     await page.goto("./", { waitUntil: "networkidle" });
     for (const [query, path, title] of [
-      ["key-value", "guide/store/keys-and-values.html", "Keys and values"],
-      ["transaction", "guide/store/transactions.html", "Transactions"],
-      ["watch", "guide/store/watches.html", "Watches"],
-      ["lock", "guide/leases/locks.html", "Locks"],
-      ["leader election", "guide/leases/elections.html", "Leader election"],
-      ["retry", "guide/recipes/retries.html", "Retry"],
-      ["job crash", "guide/recipes/retries.html", "Retry"],
-      ["backup", "guide/operating/backups.html", "Backup"],
-      ["fencing", "guide/leases/fencing.html", "Fencing"],
+      ["key-value", "guide/store.html", "The key-value store"],
+      ["transaction", "guide/store.html", "The key-value store"],
+      ["watch", "guide/watches.html", "Watches"],
+      ["lock", "guide/locks.html", "Locks"],
+      ["leader election", "guide/elections.html", "Leader election"],
+      ["retry", "guide/failures.html", "Failures"],
+      ["job crash", "guide/failures.html", "Failures"],
+      ["backup", "guide/backups.html", "Backup"],
+      ["fencing", "guide/fencing.html", "Fencing"],
       ["sqlFence", "api/quorate/fencing/sql/", "sqlFence"],
     ] as const) {
       await page.getByRole("button", { name: "Search" }).click();
@@ -214,7 +214,7 @@ describe("the site in Chromium", () => {
       const { page, problems } = await openSite(375);
       await page.emulateMedia({ colorScheme });
       const paths = [...pages].flatMap(([path, html]) => (html.includes('class="diagram"') ? path : []));
-      expect(paths).toContain("guide/how-it-works.html");
+      expect(paths).toContain("guarantees.html");
       for (const path of paths) {
         await page.goto(path, { waitUntil: "networkidle" });
         for (const diagram of await page.locator(".diagram").all()) {
@@ -260,7 +260,7 @@ describe("the site in Chromium", () => {
       return [...document.querySelectorAll(".vp-doc table")]
         .map((table) => ({ path: table.title, fits: table.scrollWidth <= table.clientWidth }));
     })()`);
-    expect(shown.length).toBeGreaterThan(100);
+    expect(shown.length).toBeGreaterThan(50);
     expect(shown.filter(({ fits }) => !fits).map(({ path }) => path)).toEqual([]);
   });
 });

@@ -1,12 +1,13 @@
-/** Measures each row of the table in docs/reference/stored-data.md. */
+/** Measures each row of "What uses the quota" in docs/reference/limits.md. */
 import { readFileSync } from "node:fs";
 import { deferred } from "@quorate/base";
 import type { Cluster, Lease } from "@quorate/client";
 import { expect, it } from "vitest";
 import { onStage } from "../harness/simulated/stage.ts";
 
-const page = readFileSync(new URL("../../docs/reference/stored-data.md", import.meta.url), "utf8");
-const table = page.match(/^\| .*/gm)!.map((line) => line.split("|").map((cell) => cell.trim()));
+const page = readFileSync(new URL("../../docs/reference/limits.md", import.meta.url), "utf8");
+const section = /^## What uses the quota.*?^## /ms.exec(page)![0];
+const table = section.match(/^\| .*/gm)!.map((line) => line.split("|").map((cell) => cell.trim()));
 const rows = table
   .slice(1)
   .map(([, use, inUse, afterwards, prefixes]) => ({ use: use!, inUse, afterwards, prefixes }));

@@ -1,4 +1,4 @@
-/** Generates the table that the site adds to docs/reference/mutants.md. */
+/** Generates the table that the site adds to docs/internals/mutants.md. */
 import { mutants } from "./catalogue.ts";
 import type { Mutant } from "./mutant.ts";
 

@@ -225,7 +225,7 @@ describe.each([
   ["esm", "mjs"],
   ["cjs", "cjs"],
 ])("bundled by esbuild as %s", (format, extension) => {
-  /** Uses the flags in docs/guide/runtimes.md. The bundle can reach only its external package. */
+  /** Uses the flags in docs/guide/getting-started.md. The bundle can reach only its external package. */
   async function runBundle(external: string, isolations: readonly string[]): Promise<string> {
     const directory = temporaryDirectory();
     const bundle = `${directory}/bundle.${extension}`;

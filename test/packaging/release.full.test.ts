@@ -68,8 +68,8 @@ it("--prepare leaves the old version only in the records of past releases, and n
   expect(read(copy, "README.md")).toContain("at version 98.76");
   for (const file of records) expect(read(copy, file), file).toContain(history);
   const pages = files.filter((file) => file.endsWith(".md") && !file.startsWith("deploy"));
-  expect(pages.filter((file) => /not published|\.tgz/.test(read(copy, file)))).toEqual([]);
-  expect(read(copy, "README.md")).toContain("\nnpm install quorate @quorate/sim fast-check@4\n");
+  expect(pages.filter((file) => /not published|\.tgz|git\+file/.test(read(copy, file)))).toEqual([]);
+  expect(read(copy, "README.md")).toContain("\nnpm install quorate\n");
 });
 
 it("without a repository, the links in a tarball lead to files in it", async () => {

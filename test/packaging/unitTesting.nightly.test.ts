@@ -5,13 +5,26 @@ import { codeBlocksOf } from "../docs/codeBlocks.ts";
 import { root } from "../tidy/repoFiles.ts";
 import { emptyProject, install, run, runtime, tarball } from "./project.ts";
 
-const guide = "docs/guide/testing/unit-testing.md";
+const guide = "docs/guide/unit-testing.md";
 const blocks = codeBlocksOf(guide, readFileSync(`${root}/${guide}`, "utf8")).map(({ text }) => text);
 const fileNamed = (name: string): string => blocks.find((text) => text.startsWith(`// ${name}\n`)) as string;
 const tests = blocks.filter((text) => text.startsWith("test("));
 
-/** Covers the sockets, disk, threads and simulator that the guide's test of fake timers does not use. */
+/** The guide promises that fake timers move the application's delays, and disturb nothing of Quorate. */
 const underFakeTimers = `
+test("a job that waits for an hour completes under fake timers", async () => {
+  useFakeTimers();
+  let started;
+  const waiting = new Promise((resolve) => (started = resolve));
+  const slow = cluster.schedule("slow", "0 9 * * *", async () => {
+    await new Promise((resolve) => started(setTimeout(resolve, 3_600_000)));
+  });
+  const run = slow.trigger({ wait: true });
+  await waiting;
+  advanceTimers(3_600_000);
+  assert.equal((await run).status, "completed");
+});
+
 test("a node on disk and its clients work under fake timers", async () => {
   useFakeTimers();
   const { connect } = await quorate();
@@ -31,10 +44,37 @@ test("a node on disk and its clients work under fake timers", async () => {
 }, 60_000);
 `;
 
+const guideStart = fileNamed("jobs.test.mjs");
+const timersWith = (use: string, advance: string, reset: string): string =>
+  `const useFakeTimers = () => ${use}(); const advanceTimers = (ms) => ${advance}(ms);
+  afterEach(() => void ${reset}());`;
+
+/** The guide has the file for Vitest, and says to change only its imports. */
 const runners = [
-  { file: "jest.test.js", command: ["node_modules/jest/bin/jest.js"], load: "require" },
-  { file: "vitest.test.mjs", command: ["node_modules/vitest/vitest.mjs", "run"], load: "import" },
-  { file: "node.test.mjs", command: ["--test", "--test-reporter=tap"], load: "import" },
+  {
+    file: "jest.test.js",
+    command: ["node_modules/jest/bin/jest.js"],
+    load: "require",
+    start:
+      guideStart.replace(/.*"vitest";\n/, "").replace(/import (.*) from (".*")/g, "const $1 = require($2)") +
+      timersWith("jest.useFakeTimers", "jest.advanceTimersByTime", "jest.useRealTimers"),
+  },
+  {
+    file: "vitest.test.mjs",
+    command: ["node_modules/vitest/vitest.mjs", "run"],
+    load: "import",
+    start:
+      guideStart.replace("test }", "test, vi }") +
+      timersWith("vi.useFakeTimers", "vi.advanceTimersByTime", "vi.useRealTimers"),
+  },
+  {
+    file: "node.test.mjs",
+    command: ["--test", "--test-reporter=tap"],
+    load: "import",
+    start:
+      guideStart.replace('test } from "vitest"', 'mock, test } from "node:test"') +
+      timersWith("mock.timers.enable", "mock.timers.tick", "mock.timers.reset"),
+  },
 ];
 const project = emptyProject();
 
@@ -42,9 +82,9 @@ beforeAll(async () => {
   const own = [await tarball("quorate"), await tarball("quorate-sim")];
   await install(project, [...own, "jest@30.5.2", "vitest@4.1.12"]);
   writeFileSync(`${project}/jobs.js`, fileNamed("jobs.js"));
-  for (const { file, load } of runners) {
+  for (const { file, load, start } of runners) {
     const loader = `const quorate = () => ${load}("quorate");`;
-    writeFileSync(`${project}/${file}`, [fileNamed(file), ...tests, loader, underFakeTimers].join("\n"));
+    writeFileSync(`${project}/${file}`, [start, ...tests, loader, underFakeTimers].join("\n"));
   }
 }, 600_000);
 

@@ -1,5 +1,5 @@
 /**
- * Cuts the power of nodes whose data is on real file systems. See "Power cuts" in docs/analysis.md.
+ * Cuts the power of nodes whose data is on real file systems. See "Power cuts" in docs/internals/analysis.md.
  *
  * Set QUORATE_TEST_SEED to the printed seed to repeat the random choices. The timing of real processes still varies.
  */

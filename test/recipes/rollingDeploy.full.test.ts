@@ -20,7 +20,7 @@ const program = `
   }
   cluster.schedule("report", "* * * * * *", (run) => work("run " + run.scheduledMs), { missed: "all" });
   cluster.queue("mail").process((message) => work("message " + message.body), { concurrency: 5 });
-  ${/^.*"SIGTERM", "SIGINT".*$/m.exec(readFileSync(join(root, "docs/guide/recipes/schedule.md"), "utf8"))}`;
+  ${/^.*"SIGTERM", "SIGINT".*$/m.exec(readFileSync(join(root, "docs/guide/schedules.md"), "utf8"))}`;
 
 it("repeats and drops no job in ten rolling deploys with the guide's shutdown code", {
   timeout: 240_000,

@@ -65,13 +65,20 @@ describe("the repository", () => {
     expect(documentedCodes(markdown)).toEqual([...errorCodes].sort());
   });
 
+  const processWarnings = new Set(
+    files
+      .filter(({ path }) => /^packages\/[^/]+\/src\//.test(path))
+      .flatMap(({ text }) => text.match(/(?<=(?:warn|emit\w*)\(\s*"|code: ")QUORATE_\w+/g) ?? []),
+  );
+
   it.each([
-    ["Problems", problemCodes],
-    ["Warnings", warningCodes],
-    ["Refusals", refusalCodes],
-    ["Close reasons", closeCodes],
-  ])("documents exactly the existing codes under %s", (heading, codes) => {
-    const sections = readFileSync(join(root, "docs/reference/codes.md"), "utf8").split("\n## ");
+    ["Process warnings", "docs/reference/errors.md", processWarnings],
+    ["Problems", "docs/reference/errors.md", problemCodes],
+    ["Warnings", "docs/reference/errors.md", warningCodes],
+    ["Refusals", "docs/internals/wire.md", refusalCodes],
+    ["Close reasons", "docs/internals/wire.md", closeCodes],
+  ])("documents exactly the existing codes under %s", (heading, page, codes) => {
+    const sections = readFileSync(join(root, page), "utf8").split("\n## ");
     const documented = sections.find((each) => each.startsWith(heading))?.match(/(?<=^\| `)[A-Z_]+(?=`)/gm);
     expect(documented?.sort()).toEqual([...codes].sort());
   });
@@ -96,14 +103,26 @@ describe("the repository", () => {
     const manifests = files.filter((file) => file.path.endsWith("package.json"));
     const outside = manifests.flatMap(({ path, text }) => {
       const manifest = JSON.parse(text) as Record<string, Record<string, string> | undefined>;
-      const wanted = { ...manifest.dependencies, ...manifest.devDependencies };
+      const wanted = manifest.toolDependencies ?? { ...manifest.dependencies, ...manifest.devDependencies };
       // npm installs these packages, and knows no catalog.
       const isStandalone = path === "test/sim/service/entries/package.json";
-      const pinned = isStandalone ? /^\d+\.\d+\.\d+$/ : /^(catalog:|workspace:\*)$/;
+      const pinned = isStandalone ? /^\d+\.\d+\.\d+$/ : /^(catalog:|workspace:.+)$/;
       return Object.entries(wanted)
         .filter(([, version]) => !pinned.test(version))
         .map(([name]) => `${path}: ${name}`);
     });
     expect(outside).toEqual([]);
+    const isUsed = (name: string) => manifests.some(({ text }) => text.includes(`"${name}": "catalog:"`));
+    expect(catalog.match(/[@\w./-]+(?="?: )/g)?.filter((name) => !isUsed(name))).toEqual([]);
+  });
+
+  it("gives an install from Git the version and the dependencies of the tarball", () => {
+    const [ofGit, ofTarball] = [".", "packages/quorate/dist/package"].map((folder) => {
+      const manifest = JSON.parse(readFileSync(join(root, folder, "package.json"), "utf8"));
+      const { name, version, dependencies, optionalDependencies, devDependencies, exports } = manifest;
+      const entryPoints = Object.keys(exports).filter((path) => !path.startsWith("./internal/"));
+      return { name, version, dependencies, optionalDependencies, devDependencies, entryPoints };
+    });
+    expect(ofGit).toEqual(ofTarball);
   });
 });

@@ -1,4 +1,4 @@
-/** Starts the server processes of each compared system. docs/performance.md explains their settings. */
+/** Starts the server processes of each compared system. See "Peers" in docs/internals/benchmarks.md. */
 
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -28,14 +28,14 @@ existingSecret: ""
 tlsSecret: ""
 
 storage:
-  # Enough for a quota of up to 512 MiB. For a larger quota, see "Disk space" in docs/reference/nodes.md.
+  # Enough for a quota of up to 512 MiB. For a larger quota, see "Memory and disk" in docs/guide/production.md.
   # To change it later, see "Enlarge the volumes" in deploy/kubernetes.md.
   size: 8Gi
   # If this is empty, the default storage class is used. Writes wait for disk syncs, so choose a fast one.
   className: ""
 
 # A CPU limit can pause the leader long enough to cause an election. The whole store is held in memory.
-# The request covers the default quota, and a hostile user who fills every limit (see "Shared limits" in docs/reference/limits.md).
+# The request covers the default quota, and a hostile user who fills every limit (see "Shared limits" in docs/internals/overload.md).
 # If you trust your clients, 384Mi is enough. If you raise the quota, add four times the increase, and raise the heap
 # limit (see "Configurable limits" there).
 resources:

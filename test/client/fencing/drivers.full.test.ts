@@ -121,7 +121,7 @@ it("ends a holder that pauses with an open cursor", async () => {
 });
 
 describe("the guide's example", () => {
-  const guide = "docs/guide/leases/fencing.md";
+  const guide = "docs/guide/fencing.md";
   const blocks = codeBlocksOf(guide, readFileSync(`${root}/${guide}`, "utf8"));
 
   it.each(["pool.connect()", "new Kysely"])("with %s rejects an old term", async (words) => {

@@ -25,7 +25,7 @@ export const chartMiB: number =
 
 /** The rows of the table of shared limits that have an owner. */
 export function documentedLimits(): Limit[] {
-  const text = readFileSync(join(root, "docs/reference/limits.md"), "utf8");
+  const text = readFileSync(join(root, "docs/internals/overload.md"), "utf8");
   const table = /## Shared limits.*?\n(\|.*?)\n\n/s.exec(text)?.[1] ?? "";
   return [...table.matchAll(/^\|[^|]*`(\w+)`/gm)].map(([, name]) => name as Limit);
 }

@@ -1,4 +1,4 @@
-/** Checks the sizing table in docs/guide/memory.md. Only anonymous memory counts: the kernel can drop files. */
+/** Checks the sizes in docs/guide/production.md. Only anonymous memory counts: the kernel can drop files. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";

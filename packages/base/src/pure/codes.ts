@@ -1,7 +1,7 @@
 /**
- * The codes of warnings, problems, refusals and close reasons, which docs/reference/codes.md explains. Decide on the
- * code and never on the message, because any release may reword a message. A node of a newer release may send a code
- * that is not listed here. Such a code is passed on unchanged.
+ * The codes of warnings and problems (docs/reference/errors.md), and of refusals and close reasons
+ * (docs/internals/wire.md). Decide on the code and never on the message, because any release may reword a message. A
+ * node of a newer release may send a code that is not listed here. Such a code is passed on unchanged.
  */
 
 export const warningCodes = [

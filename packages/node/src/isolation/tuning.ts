@@ -18,7 +18,7 @@ export function memoryLimitBytes(): number {
   return Math.min(totalmem(), process.constrainedMemory() || Infinity);
 }
 
-/** Returns the peak memory of a node with a full quota. See docs/guide/memory.md for the measurements. */
+/** Returns the peak memory of a node with a full quota. test/node/soak/memory.nightly.test.ts measures it. */
 export function neededMemoryBytes(quotaBytes: number): number {
   return 128 * MiB + 4 * quotaBytes;
 }

@@ -2,7 +2,7 @@
  * Every case in which the liveness checks require less than that all healed nodes serve and converge by the deadline.
  *
  * An excuse states a limit of Raft or a documented limit of Quorate. If a run fails for any other reason, fix the
- * product. Each excuse has a scripted test that fails without it, and a row in docs/reference/simulation.md.
+ * product. Each excuse has a scripted test that fails without it, and a row in docs/internals/simulator.md.
  */
 import { firstRevision } from "@quorate/kv";
 import { configurationOf, isMember } from "@quorate/raft";
