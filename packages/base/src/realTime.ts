@@ -8,7 +8,8 @@ import { runInNewContext } from "node:vm";
 import { invalidArgument } from "./errors.ts";
 
 type Timers = Pick<
-  typeof nodeTimers,
+  // With the default import, the declarations would need `esModuleInterop`.
+  typeof import("node:timers"),
   "setTimeout" | "clearTimeout" | "setInterval" | "clearInterval" | "setImmediate"
 >;
 
