@@ -208,7 +208,8 @@ export function writeReport(results: Results, directory: string): string {
 /** Replaces a section of docs/performance.md with one table for each list of rows. Other checkouts are left out. */
 export function writeTables(section: string, tables: Result[][], root: string): void {
   const isPublished = (peer: string): boolean => !/^(baseline|control)/.test(peer);
-  const conditions = conditionsOf(tables.flat()).replace(/\n- (baseline|control).*/g, "");
+  // The page describes the checkout that it is in, so it names no commit.
+  const conditions = conditionsOf(tables.flat()).replace(/\n- (baseline|control).*|Quorate \S+, /g, "");
   const parts = tables.map((rows) =>
     section === "wide" ? wideTable(rows) : table(rows, peersOf(rows).filter(isPublished)),
   );

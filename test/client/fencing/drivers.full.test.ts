@@ -125,9 +125,10 @@ describe("the guide's example", () => {
   const blocks = codeBlocksOf(guide, readFileSync(`${root}/${guide}`, "utf8"));
 
   it.each(["pool.connect()", "new Kysely"])("with %s rejects an old term", async (words) => {
-    await own.query("DROP TABLE IF EXISTS charge; CREATE TABLE charge (customer int)");
+    await own.query("DROP TABLE IF EXISTS charge; CREATE TABLE charge (id int PRIMARY KEY)");
     const program = `${blocks.find(({ text }) => text.includes(words))?.text}
       await charge(1, 41);
+      await charge(1, 57);
       await charge(2, 57);
       await charge(3, 41).catch(({ code }) => console.log(code));
       await pool.end();`;
@@ -138,6 +139,6 @@ describe("the guide's example", () => {
       options,
     );
     expect(stdout).toBe("STALE_TERM\n");
-    expect(await own.rows("TABLE charge")).toEqual([{ customer: 1 }, { customer: 2 }]);
+    expect(await own.rows("TABLE charge")).toEqual([{ id: 1 }, { id: 2 }]);
   });
 });
