@@ -37,7 +37,7 @@ storage:
 # A CPU limit can pause the leader long enough to cause an election. The whole store is held in memory.
 # The request covers the default quota, and a hostile user who fills every limit (see "Shared limits" in docs/internals/overload.md).
 # If you trust your clients, 384Mi is enough. If you raise the quota, add four times the increase, and raise the heap
-# limit (see "Configurable limits" there).
+# limit (see "Memory and disk" in docs/guide/production.md).
 resources:
   requests: { cpu: 250m, memory: 1Gi }
 
