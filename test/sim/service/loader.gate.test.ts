@@ -28,7 +28,8 @@ async function expectSameOutput(files: Files): Promise<void> {
   expect(lines).toEqual(stdout.trimEnd().split("\n"));
 }
 
-const queues = `setTimeout(() => log("timer"), 20); setImmediate(() => log("immediate"));
+/** The timer starts last, because a slow process would otherwise run it before the immediate. */
+const queues = `setImmediate(() => { setTimeout(() => log("timer"), 20); log("immediate"); });
   process.nextTick(() => log("tick")); Promise.resolve().then(() => log("promise")); log("end");`;
 
 it.each<[string, Files]>([
