@@ -166,7 +166,7 @@ ${["app.js", "app.css", "icon.svg"].map((file) => `  require("node:fs").readFile
  */
 const computedImport = /\bimport\((?=__rewriteRelativeImportExtension\()/g;
 
-/** Writes the code and the manifest of `packages/FOLDER` to `target`, which is replaced. */
+/** Writes the code of `packages/FOLDER` to `target`, which is replaced, and returns its manifest. */
 export async function bundlePackage(folder, target) {
   const manifest = distributedManifest(folder);
   const externals = Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies });
@@ -215,8 +215,7 @@ export async function bundlePackage(folder, target) {
   });
   const modules = output.flatMap((chunk) => chunk.moduleIds ?? []);
   if (folder === "quorate") writeFileSync(`${target}/THIRD-PARTY-NOTICES.txt`, notices(modules));
-  // The manifest comes last, because its age is the age of the bundle.
-  writeFileSync(`${target}/package.json`, `${JSON.stringify(manifest, undefined, 2)}\n`);
+  return manifest;
 }
 
 /** The folders of the distributed packages. */

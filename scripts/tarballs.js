@@ -3,8 +3,8 @@ import { execSync } from "node:child_process";
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { posix, resolve } from "node:path";
-import { bundlePackage, distributed, manifestOf, root } from "./bundlePackage.js";
-import { copyDeclarations } from "./declarations.js";
+import { distributed, manifestOf, root } from "./bundlePackage.js";
+import { writePackage } from "./writePackage.js";
 
 /** The folders that a package reads at run time, and their paths in that package. */
 const assets = {
@@ -49,8 +49,7 @@ mkdirSync(destination, { recursive: true });
 try {
   for (const folder of distributed) {
     const target = `${staging}/${folder}`;
-    await bundlePackage(folder, target);
-    copyDeclarations(folder, target);
+    await writePackage(folder, target);
     copyReadme(folder, target);
     cpSync(`${root}packages/${folder}/LICENSE`, `${target}/LICENSE`);
     for (const [from, to] of Object.entries(assets[folder] ?? {})) {

@@ -4,8 +4,8 @@
  */
 import { cpSync, mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { bundlePackage, notices } from "../../scripts/bundlePackage.js";
-import { copyDeclarations, linkDeclarations } from "../../scripts/declarations.js";
+import { notices } from "../../scripts/bundlePackage.js";
+import { writePackage } from "../../scripts/writePackage.js";
 import { bundleIsCurrent } from "./bin/bundle.js";
 
 const here = (path) => fileURLToPath(new URL(path, import.meta.url));
@@ -38,9 +38,5 @@ async function bundleDashboard() {
 }
 
 await bundleDashboard();
-if (!bundleIsCurrent()) {
-  await bundlePackage("quorate", here("dist/package"));
-  copyDeclarations("quorate", here("dist/package"));
-  linkDeclarations(here("dist/package"));
-}
+if (!bundleIsCurrent()) await writePackage("quorate", here("dist/package"), { forRoot: true });
 cpSync(here(dashboard), here("dist/package/dist/ui"), { recursive: true });
