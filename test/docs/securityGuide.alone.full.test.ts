@@ -73,12 +73,13 @@ class Hosts {
   }
 }
 
-it("five commands start a cluster with mutual TLS, whose credentials rotate under load", async ({ skip }) => {
+it("the commands of the guide start a cluster with mutual TLS, whose credentials rotate under load", async ({
+  skip,
+}) => {
   const missing = missingRequirement(["ip", "curl"], true);
   if (missing !== undefined) skip(missing);
   const hosts = new Hosts();
   onTestFinished(() => hosts.close());
-  expect(create.length + ids.length).toBe(5);
   await hosts.operate(...create);
   const nodes = ids.map((id, at) => {
     hosts.distribute(id);

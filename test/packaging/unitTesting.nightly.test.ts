@@ -49,7 +49,7 @@ const timersWith = (use: string, advance: string, reset: string): string =>
   `const useFakeTimers = () => ${use}(); const advanceTimers = (ms) => ${advance}(ms);
   afterEach(() => void ${reset}());`;
 
-/** The guide has the file for Vitest, and says to change only its imports. */
+/** The guide has the file for Vitest, and says what the other runners need. */
 const runners = [
   {
     file: "jest.test.js",
