@@ -4,15 +4,17 @@
 const boostDocument = (id, _term, { titles }) => (id.includes("/guide/") ? 3 : 1) * (titles.length ? 1 : 3);
 
 /**
- * Ranks first a guide that has the query in its title, and then the API entry that the query names. This is a
- * filter that keeps every result, because no other hook sees the whole query.
+ * Ranks first a guide that has the query in its title, then a section whose heading is the query, and then the API entry
+ * that the query names. This is a filter that keeps every result, because no other hook sees the whole query.
  */
 function promoteNamed(result) {
   const { id, title, titles, queryTerms, match } = result;
   const isIn = (field, term) => match[term]?.includes(field);
+  const formsOf = (term) => [term, `${term}s`, `${term}es`, term.replace(/y$/, "ies")];
   if (id.includes("/guide/") && titles.length === 0) {
-    const isInTitle = (term) => ["", "s", "es"].some((plural) => isIn("title", term + plural));
-    if (queryTerms.every(isInTitle)) result.score *= 1e9;
+    if (queryTerms.every((term) => formsOf(term).some((form) => isIn("title", form)))) result.score *= 1e9;
+  } else if (id.includes("/guide/")) {
+    if (formsOf(queryTerms.join(" ")).includes(title.toLowerCase())) result.score *= 1e7;
   } else if (id.includes("/api/") && title.includes("()")) {
     const name = title.split("(")[0].toLowerCase();
     const others = queryTerms.filter((term) => term !== name);

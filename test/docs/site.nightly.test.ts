@@ -45,6 +45,11 @@ function entryPointsOf(name: string): [string, URL][] {
     .map(([subpath, targets]) => [name + subpath.slice(1), new URL(targets["quorate-source"]!, manifest)]);
 }
 
+function sourceOf(entryPoint: string): URL {
+  const name = entryPoint.split("/").slice(0, 2).join("/");
+  return new Map(entryPointsOf(name)).get(entryPoint)!;
+}
+
 /** Returns the names that a source file exports, including types. */
 function exportsOf(file: URL): string[] {
   const source = readFileSync(file, "utf8").replace(/\/\*[\s\S]*?\*\//g, "");
@@ -53,7 +58,7 @@ function exportsOf(file: URL): string[] {
   );
   const declared = captures(source, /^export (?:async )?(?:function|class|const|interface|type) (\w+)/gm);
   const forwarded = captures(source, /^export (?:type )?\* from "(.*)"/gm).flatMap((from) =>
-    exportsOf(from.startsWith(".") ? new URL(from, file) : new Map(entryPointsOf(from)).get(from)!),
+    exportsOf(from.startsWith(".") ? new URL(from, file) : sourceOf(from)),
   );
   return [...listed, ...declared, ...forwarded];
 }
