@@ -217,7 +217,7 @@ it("prints a message that is due after the last valid Date", async () => {
   const endpoints = cluster.node.address;
   await cluster.queue("q").send(1, { atMs: 9e15 });
   using write = vi.spyOn(process.stdout, "write").mockReturnValue(true);
-  await runQueue(["send", "q", "2"], { endpoints, at: "2999-06-15T03:00Z" });
+  await runQueue(["send", "q", "later"], { endpoints, at: "2999-06-15T03:00Z" });
   await runQueue(["peek", "q", "delayed"], { endpoints });
   const printed = write.mock.calls.join();
   expect(printed).toMatch(/\d{16} ms/);

@@ -10,10 +10,11 @@ import { withDirectoryLog } from "@quorate/storage/internal";
 import { join } from "quorate";
 import { freePortBlock } from "quorate/internal/freePorts";
 import { type RaftNodeOptions, type StateMachine, startNode } from "quorate/raft";
-import { expect, it, onTestFinished, vi } from "vitest";
+import { beforeEach, expect, it, onTestFinished, vi } from "vitest";
 import { runRebuild } from "../../packages/cli/src/commands/maintenance.ts";
 import { commandGroup } from "../harness/cliCommands.ts";
 import { filesEnding, fingerprint, flipByte, temporaryDirectory } from "../harness/temporaryDirectory.ts";
+import { allowWarnings } from "../harness/warnings.ts";
 
 const onlyForStores = "does not apply";
 
@@ -86,6 +87,9 @@ const save = (file: string, dataDir: string) =>
   outputOf(() => runSnapshot(["save", file], { "data-dir": dataDir }));
 const restore = (file: string, dataDir: string, { peers }: TestNode, more = {}) =>
   outputOf(() => runSnapshot(["restore", file], { "data-dir": dataDir, id: "a", listen: peers.a!, ...more }));
+
+// The machine in a restored directory is empty, while the log has commands.
+beforeEach(() => allowWarnings(/reports no position/));
 
 it.each([true, false])("rebuilds a survivor, and keeps its machine (snapshot: %s)", async (hasSnapshot) => {
   const old = await startAlone(hasSnapshot);

@@ -15,3 +15,12 @@ export function expectWarnings(...patterns: readonly RegExp[]): void {
     expect({ unexpected, missing }).toEqual({ unexpected: [], missing: [] });
   });
 }
+
+/** Hides the warnings of the current test that match, for those that only some seeds or cases cause. Prints all others. */
+export function allowWarnings(pattern: RegExp): void {
+  const emit = process.emitWarning.bind(process);
+  const spy = vi.spyOn(process, "emitWarning").mockImplementation((message, options) => {
+    if (!pattern.test(`${propertiesOf(options).code}: ${message}`)) emit(message, options);
+  });
+  onTestFinished(() => spy.mockRestore());
+}

@@ -4,6 +4,7 @@ import type { AssembledNode } from "@quorate/node/internal";
 import { virtualCluster } from "@quorate/sim";
 import { expect, it } from "vitest";
 import { resigning } from "../harness/simulated/leases.ts";
+import { allowWarnings } from "../harness/warnings.ts";
 
 const recipes: Record<string, (cluster: Cluster, name: string) => Promise<unknown>> = {
   lock: (cluster, name) => cluster.lock(name).run((lease) => lease.checkpoint(1)),
@@ -86,6 +87,7 @@ it.each(Object.entries(recipes))(
       await world.sleep(5_000);
       // Background work and cleanup do not report their errors to the caller.
       expect(node.server.access.audit.denials).toBe(0);
+      allowWarnings(/^QUORATE_RECIPE_FAILING.*does not have write permission/);
       await expect(use(cluster, "app/other")).rejects.toMatchObject({ code: "PERMISSION_DENIED" });
     });
   },

@@ -1,9 +1,13 @@
 import { type Lease, prometheusText, type Registration } from "@quorate/client";
 import { listGroups } from "@quorate/client/internal";
 import { virtualCluster } from "@quorate/sim";
-import { describe, expect, it, vi } from "vitest";
+import { beforeEach, describe, expect, it, vi } from "vitest";
 import { resigning } from "../harness/simulated/leases.ts";
 import { itUnderFaults, type RecipeClient } from "../harness/simulated/recipes.ts";
+import { allowWarnings } from "../harness/warnings.ts";
+
+// These tests take leases away, and fail health checks.
+beforeEach(() => allowWarnings(/^QUORATE_RECIPE_FAILING/));
 
 itUnderFaults(
   "a group lists exactly its live and healthy members",

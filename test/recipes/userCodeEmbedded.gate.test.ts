@@ -1,8 +1,12 @@
 import { checkService } from "@quorate/sim/property";
-import { describe } from "vitest";
+import { beforeEach, describe } from "vitest";
 import { itWithSeeds } from "../harness/seeds.ts";
+import { allowWarnings } from "../harness/warnings.ts";
 import { recipes } from "./userCode/recipes.ts";
 import { embedded, lastingFaults, randomFaults } from "./userCode/scenario.ts";
+
+// A few runs cannot reach every call site.
+beforeEach(() => allowWarnings(/^QUORATE_SKIPPED_CALL_SITES/));
 
 describe.each(Object.entries(recipes))("%s", (name, recipe) => {
   itWithSeeds(`embedded ${name} survives random faults`, { count: 1, inGate: 0 }, (seed) =>

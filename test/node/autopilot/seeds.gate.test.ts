@@ -18,6 +18,7 @@ import type { AutopilotProfile } from "../../../packages/sim-cluster/src/cluster
 import { scheduleVersion } from "../../../packages/sim-cluster/src/schedule/schedule.ts";
 import { itWithSeeds } from "../../harness/seeds.ts";
 import { simulateSafely } from "../../harness/simulated/seedRuns.ts";
+import { expectWarnings } from "../../harness/warnings.ts";
 
 describe("the autopilot profile", () => {
   const { profile } = namedProfiles.autopilot;
@@ -82,6 +83,7 @@ describe("a second cluster", { timeout: 120_000 }, () => {
   );
 
   it("has higher tokens if the listed nodes are wiped and cut off, and the run can be replayed", async () => {
+    expectWarnings(/^QUORATE_OTHER_CLUSTER/);
     const { probes, schedule, traceHash } = await suffer({
       kind: "loseVoters",
       nodes: ["n1", "n2", "n3"],

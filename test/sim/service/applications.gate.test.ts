@@ -1,7 +1,11 @@
-import { describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 import { itWithSeeds } from "../../harness/seeds.ts";
 import { fullTag } from "../../harness/settings.ts";
+import { allowWarnings } from "../../harness/warnings.ts";
 import { applications, checkApplication } from "./applications.ts";
+
+// A few runs cannot reach every call site.
+beforeEach(() => allowWarnings(/^QUORATE_SKIPPED_CALL_SITES/));
 
 describe.each(applications)("%s", { timeout: 1_800_000 }, (file) => {
   it("fails with default options, and shrinks to at most one fault", { tags: [fullTag] }, async () => {

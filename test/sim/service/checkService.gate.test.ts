@@ -6,6 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { postgres } from "@quorate/sim";
 import { checkService, type ServiceOptions } from "@quorate/sim/property";
 import { expect, it, onTestFinished } from "vitest";
+import { expectWarnings } from "../../harness/warnings.ts";
 
 const db = postgres();
 
@@ -81,14 +82,16 @@ it.each([
   ).rejects.toThrow("fails with 1 fault");
 });
 
-it("runs the timers of the state and of the hooks in virtual time", () =>
-  checkService({
+it("runs the timers of the state and of the hooks in virtual time", async () => {
+  expectWarnings(/^QUORATE_SKIPPED_CALL_SITES/);
+  await checkService({
     ...billing,
     runs: 1,
     always: {},
     setup: (state) => sleep(60_000).then(() => setInterval(() => state.push(-1), 1_000)),
     sometimes: { "the interval fires": (state) => state.filter((id) => id < 0).length > 60 },
-  }));
+  });
+});
 
 /** Each replica judges the expiry of a lease by its own clock. */
 const ownLease: ServiceOptions<{ owner: string; untilMs: number; renewedMs: number; isStolen: boolean }> = {

@@ -7,6 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { errorCode, propertiesOf } from "@quorate/base";
 import { checkService, type ServiceOptions, serviceFaultKinds } from "@quorate/sim/property";
 import { describe, expect, it } from "vitest";
+import { expectWarnings } from "../../harness/warnings.ts";
 import { inLongWorld } from "./inWorld.ts";
 
 describe("after the machine of its server has lost power", () => {
@@ -114,8 +115,10 @@ describe("checkService", () => {
     expect((await check(5_000, { faults: ["silentConnection", "lostHost"] })).faults).toBeGreaterThan(20);
   });
 
-  it("passes without the kind", () =>
-    check(undefined, { faults: serviceFaultKinds.filter((kind) => kind !== "silentConnection") }));
+  it("passes without the kind", async () => {
+    expectWarnings(/^QUORATE_SKIPPED_FAULTS/);
+    await check(undefined, { faults: serviceFaultKinds.filter((kind) => kind !== "silentConnection") });
+  });
 
   it("finds a listener that never notices its silent connection", async () => {
     const replica: ServiceOptions<Polls>["replica"] = ({ name, state }) => {
