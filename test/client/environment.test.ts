@@ -2,6 +2,7 @@ import { connect } from "@quorate/client";
 import { join } from "@quorate/node";
 import { settings } from "@quorate/node/internal/environment";
 import { expect, it } from "vitest";
+import { passOn } from "../../packages/cli/src/lease/inherited.ts";
 import { knownVariables, listSettings, withClientVariables } from "../../packages/client/src/environment.ts";
 import { connectOptions, resolveClientOptions } from "../../packages/client/src/options.ts";
 
@@ -64,4 +65,10 @@ it.each([
   expect(() => connect({ env })).toThrow(
     expect.objectContaining({ code: "INVALID_ARGUMENT", message: expect.stringContaining(message) }),
   );
+});
+
+it("accepts the environment of a command under quorate lock", () => {
+  const env = passOn({ name: "job", term: 3, clusterId: "c" } as never, ["ws://a:7101"]);
+  expect(Object.keys(env)).toEqual([expect.not.stringMatching(/^QUORATE_/)]);
+  expect(withClientVariables(env, {})).toEqual({});
 });

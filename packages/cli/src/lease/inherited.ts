@@ -7,8 +7,8 @@ export interface InheritedLease extends Pick<Lease, "name" | "term" | "clusterId
   readonly endpoints: readonly string[];
 }
 
-/** CMD may use another release of the library, which refuses an unknown variable that starts with `QUORATE_`. */
-const variable = "_QUORATE_LEASES";
+/** CMD may use any release of the library, which refuses an unknown name that starts with, or nearly with, `QUORATE_`. */
+const variable = "INHERITED_QUORATE_LEASES";
 
 /** Returns the leases under which this process runs, innermost first. */
 export function inheritedLeases(): readonly InheritedLease[] {
