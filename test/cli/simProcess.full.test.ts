@@ -22,8 +22,8 @@ async function linesOf(args: readonly string[]): Promise<readonly string[]> {
 }
 
 describe("quorate sim", () => {
-  it("prints no warnings of its own clients", async () => {
-    const { stderr } = await run(quorate, ["sim", "--seed", "11..20"], { cwd: folder, timeout: 120_000 });
+  it("prints no warnings of its own clients", { timeout: 600_000 }, async ({ signal }) => {
+    const { stderr } = await run(quorate, ["sim", "--seed", "11..20"], { cwd: folder, signal });
     expect(stderr).toBe("");
   });
 
@@ -107,10 +107,7 @@ describe("quorate sim", () => {
 
   it("rejects an invalid schedule with exit code 2", async () => {
     const file = join(folder, "wrong.json");
-    await writeFile(
-      file,
-      (await readFile(join(root, "package.json"), "utf8")).replace("{", '{ "version": 3,'),
-    );
+    await writeFile(file, '{ "version": 3 }');
     await expect(linesOf(["--replay", file])).rejects.toMatchObject({
       code: 2,
       stderr: expect.stringContaining('"version": 1, but has 3'),

@@ -39,7 +39,7 @@ describe("the jepsen-lite report", () => {
   it("draws a valid run of ten minutes and zooms in on one minute", async () => {
     const hold = observe(100, "lease-valid", { token: 7, from: 100, until: 2_000 });
     const page = await openReport(historyOf(validRun(600_000), hold));
-    expect(await page.textContent("h1")).toBe("Valid: all 7 checks passed");
+    expect(await page.textContent("h1")).toBe("Valid: all 8 checks passed");
     expect(await page.locator(".violation").count()).toBe(0);
     const lanes = page.locator("#timeline > svg").first().locator("[aria-label='y-axis tick label'] text");
     expect(await lanes.allTextContents()).toEqual([
@@ -66,7 +66,7 @@ describe("the jepsen-lite report", () => {
     const markup = "<img src=x onerror=alert(1)>";
     const hostile = { ...fault(0, 9_000), nemesis: markup, targets: [markup], effect: markup };
     const page = await openReport(historyOf(validRun(), op(980, "read", [0, 900]), hostile));
-    expect(await page.textContent("h1")).toBe("Invalid: 1 of 7 checks failed");
+    expect(await page.textContent("h1")).toBe("Invalid: 1 of 8 checks failed");
     expect(await page.textContent(".violation .message")).toContain('"read → 900" on register 0 is stale');
     for (const element of [page.getByText("read → 900 (illegal)"), page.locator(".violation tr.bad")]) {
       const { x, y, width, height } = (await element.boundingBox())!;
