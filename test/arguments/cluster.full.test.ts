@@ -2,7 +2,8 @@
 import { propertiesOf } from "@quorate/base";
 import { type VirtualWorld, virtualCluster } from "@quorate/sim";
 import type * as Q from "quorate";
-import { expect, it } from "vitest";
+import { beforeEach, expect, it } from "vitest";
+import { allowWarnings } from "../harness/warnings.ts";
 import { anything, type Calls, walk } from "./walk.ts";
 
 const work = (): number => 1;
@@ -12,6 +13,9 @@ const fence = { name: "a", term: 1, clusterId: "c" };
 const machine = { name: "m", initial: () => ({}), apply: work, queries: { q: work } };
 const keySets = [{ key: "a" }, { prefix: "a" }, { from: "a", to: "b" }];
 const withKeySets = { each: keySets.map((keys) => [keys, o]) };
+
+// Junk starts work that returns at once, and shard sets whose keys differ.
+beforeEach(() => allowWarnings(/^QUORATE_RECIPE_FAILING/));
 
 type Open<T> = (cluster: Q.Cluster, name: string, world: VirtualWorld) => T | Promise<T>;
 

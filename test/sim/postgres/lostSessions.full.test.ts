@@ -6,6 +6,7 @@ import { Pool, type PoolConfig } from "pg";
 import { beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { startPostgresql } from "../../harness/real/databaseServers.ts";
 import { postgresqlIsMissing } from "../../harness/real/requirements.ts";
+import { allowWarnings } from "../../harness/warnings.ts";
 import { inLongWorld } from "../service/inWorld.ts";
 import { column, connect } from "./engineCases.ts";
 
@@ -57,6 +58,9 @@ function secondsLocked(db: Postgres, take: string, options: string = ""): Promis
 }
 
 const update = "BEGIN; UPDATE t SET n = 1";
+
+// These replicas restart after a timeout, and PGlite runs their transactions in turn.
+beforeEach(() => allowWarnings(/^QUORATE_(UNCAUGHT_ERROR|SERIAL_TRANSACTIONS)/));
 
 describe("on a server", () => {
   let url: string;

@@ -3,7 +3,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { postgres } from "@quorate/sim";
 import { checkService } from "@quorate/sim/property";
-import { expect, it, vi } from "vitest";
+import { beforeEach, expect, it, vi } from "vitest";
+import { allowWarnings } from "../../harness/warnings.ts";
 import {
   codeOf,
   connect,
@@ -13,6 +14,9 @@ import {
   itSeparatesTransactions,
   itSubstitutesFunctions,
 } from "./engineCases.ts";
+
+// Many cases use two connections at once.
+beforeEach(() => allowWarnings(/^QUORATE_SERIAL_TRANSACTIONS/));
 
 itQueries(postgres);
 itSubstitutesFunctions(postgres);

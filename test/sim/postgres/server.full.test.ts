@@ -6,6 +6,7 @@ import { afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import type { OpenConnection } from "../../client/fencing/sqlWorld.ts";
 import { startPostgresql } from "../../harness/real/databaseServers.ts";
 import { postgresqlIsMissing } from "../../harness/real/requirements.ts";
+import { allowWarnings } from "../../harness/warnings.ts";
 import {
   codeOf,
   column,
@@ -16,6 +17,9 @@ import {
   itSeparatesTransactions,
   itSubstitutesFunctions,
 } from "./engineCases.ts";
+
+// These replicas handle no errors, and restart instead.
+beforeEach(() => allowWarnings(/^QUORATE_UNCAUGHT_ERROR/));
 
 describe("postgres(url)", () => {
   let url: string;

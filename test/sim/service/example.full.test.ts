@@ -2,8 +2,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { propertiesOf } from "@quorate/base";
 import { checkService } from "@quorate/sim/property";
 import { expect, it } from "vitest";
+import { expectWarnings } from "../../harness/warnings.ts";
 
 it("the example service keeps its notes and its report through faults", async () => {
+  expectWarnings(/^QUORATE_SERIAL_REQUESTS/);
   const request = { method: "PUT", headers: { "content-type": "application/json" }, body: "{}" };
   const report = await checkService({
     entry: new URL("../../../examples/service/service.js", import.meta.url),
