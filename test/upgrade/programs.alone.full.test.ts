@@ -29,6 +29,7 @@ const steps: Readonly<Record<string, Step>> = {
     row: "`listen`, `peers` or `etcd`, but without `dataDir`",
     fails: true,
   },
+  "docs/guide/operating/disk-space.md:5": { row: "sized exactly for the default history" },
   "docs/guide/testing/replaying-a-failure.md:6": seeds,
   "docs/guide/testing/simulation.md:8": seeds,
   "docs/guide/testing/simulation.md:22": seeds,
