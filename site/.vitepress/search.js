@@ -4,8 +4,8 @@
 const boostDocument = (id, _term, { titles }) => (id.includes("/guide/") ? 3 : 1) * (titles.length ? 1 : 3);
 
 /**
- * Ranks first a guide that has the query in its title, then a section whose heading is the query, and then the API entry
- * that the query names. This is a filter that keeps every result, because no other hook sees the whole query.
+ * Ranks first a guide that has the query in its title, then a section whose heading is the query, and then the API
+ * entry that the query names. This is a filter that keeps every result, because no other hook sees the whole query.
  */
 function promoteNamed(result) {
   const { id, title, titles, queryTerms, match } = result;

@@ -16,7 +16,7 @@ export function expectWarnings(...patterns: readonly RegExp[]): void {
   });
 }
 
-/** Hides the warnings of the current test that match, for those that only some seeds or cases cause. Prints all others. */
+/** Hides the matching warnings of the current test, for those that only some seeds or cases cause. */
 export function allowWarnings(pattern: RegExp): void {
   const emit = process.emitWarning.bind(process);
   const spy = vi.spyOn(process, "emitWarning").mockImplementation((message, options) => {

@@ -7,7 +7,7 @@ export interface InheritedLease extends Pick<Lease, "name" | "term" | "clusterId
   readonly endpoints: readonly string[];
 }
 
-/** CMD may use any release of the library, which refuses an unknown name that starts with, or nearly with, `QUORATE_`. */
+/** CMD may use any release of the library, which refuses an unknown name whose start resembles `QUORATE_`. */
 const variable = "INHERITED_QUORATE_LEASES";
 
 /** Returns the leases under which this process runs, innermost first. */
